@@ -250,7 +250,8 @@ func (r *MetadataQuorumReconciler) resize(ctx context.Context, mq *v1alpha1.Meta
 	err := r.Patch(ctx, claimOf(mq, a.Name), client.RawPatch(types.MergePatchType, patch), fieldOwner)
 	switch {
 	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
-		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: fmt.Sprintf("PVC %s cannot be expanded from %s to %s: %v", a.Name, from, to, err)}
+		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: fmt.Sprintf("PVC %s cannot be expanded from %s to %s: %v",
+			a.Name, from, to, err)}
 	case err != nil:
 		return fmt.Errorf("request %s for PVC %s: %w", to, a.Name, err)
 	}
@@ -267,7 +268,8 @@ func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1
 		return fmt.Errorf("record a replacement: %w", err)
 	}
 	last := a.Replacements[len(a.Replacements)-1]
-	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "replacing the disk of %s (directory %s)", plan.PodName(mq.Name, last.NodeID), last.DirectoryID)
+	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "replacing the disk of %s (directory %s)",
+		plan.PodName(mq.Name, last.NodeID), last.DirectoryID)
 	return nil
 }
 
@@ -283,7 +285,8 @@ func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, i
 	var problem *status.Problem
 	switch {
 	case errors.As(err, &problem):
-		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d did not %s voter %d: %s", id, strings.ToLower(request.Change), request.Voter.NodeID, problem.Message)}
+		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d did not %s voter %d: %s", id,
+			strings.ToLower(request.Change), request.Voter.NodeID, problem.Message)}
 	case err != nil:
 		return fmt.Errorf("ask leader %d of epoch %d to %s voter %d: %w", id, request.ExpectEpoch, strings.ToLower(request.Change), request.Voter.NodeID, err)
 	}
@@ -311,7 +314,8 @@ func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan
 	var problem *status.Problem
 	switch {
 	case errors.As(err, &problem):
-		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d of epoch %d refused the handoff: %s", a.Leader, a.Epoch, problem.Message)}
+		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d of epoch %d refused the handoff: %s", a.Leader,
+			a.Epoch, problem.Message)}
 	case err != nil:
 		return fmt.Errorf("ask leader %d of epoch %d to hand off to %d: %w", a.Leader, a.Epoch, a.Target, err)
 	}
@@ -351,7 +355,9 @@ func isPod(obj client.Object) bool {
 }
 
 // createPod creates a Pod from a stored revision.
-func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revision string, pod func(*resources.Stored) *corev1.Pod, opts ...client.CreateOption) error {
+func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revision string, pod func(*resources.Stored) *corev1.Pod,
+	opts ...client.CreateOption,
+) error {
 	rev := s.revision(revision)
 	if rev == nil {
 		return fmt.Errorf("ControllerRevision %s is gone", revision)
@@ -406,9 +412,14 @@ func ownershipConflict(mq *v1alpha1.MetadataQuorum, kind string, live metav1.Obj
 	case ours:
 		return nil
 	case oldOwners:
-		return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s %s: belongs to a deleted MetadataQuorum of the same name; waiting for the garbage collector", kind, live.GetName())}
+		return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s %s: belongs to a deleted MetadataQuorum of the same "+
+			"name; waiting for the garbage collector", kind, live.GetName())}
 	default:
-		return &refusal{Reason: v1alpha1.ReasonNameConflict, Stalled: true, Message: fmt.Sprintf("%s %s: already exists and does not belong to this quorum; delete or rename it, or give the quorum another name", kind, live.GetName())}
+		return &refusal{
+			Reason: v1alpha1.ReasonNameConflict, Stalled: true,
+			Message: fmt.Sprintf("%s %s: already exists and does not belong to this quorum; delete or rename it, or give the quorum another name",
+				kind, live.GetName()),
+		}
 	}
 }
 
@@ -527,7 +538,8 @@ func (r *MetadataQuorumReconciler) acceptClaim(ctx context.Context, mq *v1alpha1
 		obj.SetAnnotations(annotations)
 	})
 	if err == nil && a.Formatted {
-		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventRestoredClaimAccepted, actionFormat, "restored PVC %s was accepted as the voter's disk", a.Name)
+		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventRestoredClaimAccepted, actionFormat,
+			"restored PVC %s was accepted as the voter's disk", a.Name)
 	}
 	return err
 }

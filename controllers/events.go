@@ -163,12 +163,14 @@ func (r *MetadataQuorumReconciler) announceVoters(mq *v1alpha1.MetadataQuorum, o
 	}
 	for _, dir := range slices.Sorted(maps.Keys(after)) {
 		if _, was := before[dir]; !was {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterAdded, actionScale, "%s (directory %s) joined the voter set, which now has %d", plan.PodName(mq.Name, after[dir]), dir, next.Membership.Size)
+			r.event(mq, nil, corev1.EventTypeNormal, eventVoterAdded, actionScale, "%s (directory %s) joined the voter set, which now has %d",
+				plan.PodName(mq.Name, after[dir]), dir, next.Membership.Size)
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(before)) {
 		if _, is := after[dir]; !is {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterRemoved, actionScale, "%s (directory %s) left the voter set, which now has %d", plan.PodName(mq.Name, before[dir]), dir, next.Membership.Size)
+			r.event(mq, nil, corev1.EventTypeNormal, eventVoterRemoved, actionScale, "%s (directory %s) left the voter set, which now has %d",
+				plan.PodName(mq.Name, before[dir]), dir, next.Membership.Size)
 		}
 	}
 }

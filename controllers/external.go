@@ -165,7 +165,8 @@ func opensTooSoon(mq *v1alpha1.MetadataQuorum) bool {
 }
 
 func (s *scope) awaitAddress(service *corev1.Service) {
-	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
+	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: "+
+		"kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
 }
 
 // awaitedSince returns when the wait for an object began: at its creation or when the quorum was last

@@ -87,7 +87,11 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 		case apierrors.IsNotFound(err):
 			secret = nil
 		case apierrors.IsForbidden(err):
-			return &refusal{Reason: v1alpha1.ReasonForbidden, Stalled: true, Message: fmt.Sprintf("the operator may not read Secret %s: apply the RBAC role of this release, which allows it to get, create, update and delete Secrets", name)}
+			return &refusal{
+				Reason: v1alpha1.ReasonForbidden, Stalled: true,
+				Message: fmt.Sprintf("the operator may not read Secret %s: apply the RBAC role of this release, "+
+					"which allows it to get, create, update and delete Secrets", name),
+			}
 		case err != nil:
 			return fmt.Errorf("get Secret %s: %w", name, err)
 		}
@@ -174,7 +178,11 @@ func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scope, w a
 	if slices.ContainsFunc(tried.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
 		return f.Manager == string(fieldOwner) && f.Time != nil && f.Time.Sub(s.security.facts.Now).Abs() > clockSkewMax
 	}) {
-		return &refusal{Reason: v1alpha1.ReasonClockWrong, Stalled: true, Message: fmt.Sprintf("the clocks of the operator and of the API server differ by more than %s, so the operator writes no Secrets: correct the wrong clock", clockSkewMax)}
+		return &refusal{
+			Reason: v1alpha1.ReasonClockWrong, Stalled: true,
+			Message: fmt.Sprintf("the clocks of the operator and of the API server differ by more than %s, "+
+				"so the operator writes no Secrets: correct the wrong clock", clockSkewMax),
+		}
 	}
 	return nil
 }

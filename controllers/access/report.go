@@ -55,7 +55,9 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	given := true
 	for _, u := range Users(&f.Spec) {
 		if u.PasswordSecretName != nil && f.chosen(u.Name) == "" {
-			return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s has no valid password for user %s: its key %s must hold 1 to 512 printable ASCII characters without spaces", *u.PasswordSecretName, u.Name, PasswordKey)
+			return v1alpha1.ReasonInvalidSecret,
+				fmt.Sprintf("Secret %s has no valid password for user %s: its key %s must hold 1 to 512 printable ASCII characters "+
+					"without spaces", *u.PasswordSecretName, u.Name, PasswordKey)
 		}
 		given = given && r.Users[u.Name].Delivered
 	}
@@ -71,14 +73,17 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	case f.goal() == identity.StepPlain && r.Step == identity.StepPlain && (!s.behind || len(tooOld)+len(f.unmounted()) > 0):
 		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
 	case len(tooOld) > 0:
-		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support TLS, so all connections stay in plaintext: set spec.image to 0.2.0 or later", named(tooOld))
+		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support TLS, so all connections stay in plaintext: "+
+			"set spec.image to 0.2.0 or later", named(tooOld))
 	case len(before040) > 0 && f.confinesWrites():
 		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support the writePrefix of security.users, "+
 			"and denies those users all requests: set spec.image to 0.4.0 or later", named(before040))
 	case len(before030) > 0 && f.fieldOf030() != "":
-		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support %s: set spec.image to 0.3.0 or later", named(before030), f.fieldOf030())
+		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support %s: set spec.image to 0.3.0 or later", named(before030),
+			f.fieldOf030())
 	case len(expired) > 0:
-		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", named(expired))
+		return v1alpha1.ReasonCertificateExpired,
+			fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", named(expired))
 	case len(f.unmounted()) > 0:
 		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be restarted once to mount a Secret", named(f.unmounted()))
 	case r.Step != f.goal():
@@ -88,13 +93,16 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	case s.behind || !s.majority || !given:
 		return v1alpha1.ReasonMoving, "not all members have loaded the current certificates and users" + s.waiting()
 	case r.inGrace(f):
-		return v1alpha1.ReasonNewAuthority, fmt.Sprintf("Secret %s was lost, so the operator created a new CA: clients must reload ca.crt from their Secrets before %s, and the password immediately if their Secret was deleted too",
-			AuthoritySecret(f.Quorum), r.graceEnds().UTC().Format(time.RFC3339))
+		return v1alpha1.ReasonNewAuthority,
+			fmt.Sprintf("Secret %s was lost, so the operator created a new CA: clients must reload ca.crt from their Secrets before "+
+				"%s, and the password immediately if their Secret was deleted too",
+				AuthoritySecret(f.Quorum), r.graceEnds().UTC().Format(time.RFC3339))
 	case uncovered != "":
 		return v1alpha1.ReasonCertificateIncomplete, fmt.Sprintf("the certificate of serverCertificateSecretName does not cover %s, "+
 			"so clients that trust only its issuer cannot connect there: add the names of all members, or a wildcard", uncovered)
 	case f.Spec.ModeOrDefault() == v1alpha1.ModeMixed:
-		return v1alpha1.ReasonPlainAllowed, "plaintext clients are allowed: set security.mode to TLS once status.security.plainCallers has been 0 for long enough"
+		return v1alpha1.ReasonPlainAllowed, "plaintext clients are allowed: set security.mode to TLS once status.security.plainCallers " +
+			"has been 0 for long enough"
 	}
 	return v1alpha1.ReasonSecured, "all listeners except probes and metrics require TLS"
 }

@@ -99,7 +99,8 @@ func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 	case err != nil:
 		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s of serverCertificateSecretName cannot be used: %v", *name, err)
 	case f.Now.After(leaf.NotAfter):
-		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate in Secret %s expired at %s: renew it", *name, leaf.NotAfter.UTC().Format(time.RFC3339))
+		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate in Secret %s expired at %s: renew it", *name,
+			leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	covered := slices.ContainsFunc(f.Members, func(m Member) bool {
 		return slices.ContainsFunc(m.Hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil })

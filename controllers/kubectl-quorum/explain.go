@@ -126,7 +126,8 @@ func (e *explanation) show(w io.Writer) error {
 			fmt.Fprintf(w, "  %s\n", a)
 		}
 	case e.Reason == v1alpha1.ReasonPaused:
-		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: kubectl patch mq -n %s %s --type merge -p '{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
+		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: kubectl patch mq -n %s %s --type merge -p "+
+			"'{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
 	case e.Stalled:
 		fmt.Fprintln(w, "\nThe operator does nothing until you fix this.")
 	case e.Reason != v1alpha1.ReasonUpToDate:

@@ -19,8 +19,9 @@ func newStatus(c *cluster) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [NAME]",
 		Short: "Show a quorum's members, its leader and any problems",
-		Long:  "Show the status that the operator last reported for a quorum: its members, its leader and any problems.\nLag and readers can be up to a minute old.",
-		Args:  cobra.MaximumNArgs(1),
+		Long: "Show the status that the operator last reported for a quorum: its members, " +
+			"its leader and any problems.\nLag and readers can be up to a minute old.",
+		Args: cobra.MaximumNArgs(1),
 	}
 	asJSON := remote.JSONFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -90,7 +91,8 @@ func headline(mq *v1alpha1.MetadataQuorum) string {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
 	case ready == nil:
-		return fmt.Sprintf("%s/%s: the operator has not reconciled it yet. Check that the operator is running: kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kraft-operator", mq.Namespace, mq.Name)
+		return fmt.Sprintf("%s/%s: the operator has not reconciled it yet. Check that the operator is running: "+
+			"kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kraft-operator", mq.Namespace, mq.Name)
 	case mq.Status.ObservedGeneration != mq.Generation:
 		return fmt.Sprintf("%s/%s: the operator has not seen the newest spec yet; this status describes the previous one", mq.Namespace, mq.Name)
 	case ready.Status == metav1.ConditionTrue:

@@ -71,7 +71,8 @@ func createIdentity(o Observation) (Step, bool) {
 		return adopt(o, claims)
 	}
 	if o.Want.ClusterID != "" {
-		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, but it has no PVCs; restore them, or remove spec.clusterID to create a new cluster", o.Want.ClusterID)
+		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, but it has no PVCs; restore them, "+
+			"or remove spec.clusterID to create a new cluster", o.Want.ClusterID)
 	}
 	id := Identity{ClusterID: deriveUUID(o.Want.UID, "cluster"), Image: o.Want.Image, Baseline: &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}}
 	for n := range o.Want.Voters {
@@ -242,7 +243,8 @@ func format(o Observation) (Step, bool) {
 			why := parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim))
 			waits = append(waits, fp.Name)
 			cause = cmp.Or(cause, why) // the Pods usually have the same problem
-			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > o.stallsAfter(fp.Problem) || age > o.Want.MemberTimeout) {
+			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > o.stallsAfter(fp.Problem) ||
+				age > o.Want.MemberTimeout) {
 				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why)
 			}
 		case due && !replaceable(o):
@@ -292,7 +294,8 @@ func conflictOfIdentity(o Observation) string {
 	var planned []InitialVoter
 	if o.Identity != nil {
 		if cluster != "" && cluster != o.Identity.ClusterID {
-			return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; correct the ID, or create another MetadataQuorum", cluster, IdentityName(o.Want.Name), o.Identity.ClusterID)
+			return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; correct the ID, or create another MetadataQuorum", cluster,
+				IdentityName(o.Want.Name), o.Identity.ClusterID)
 		}
 		cluster = o.Identity.ClusterID
 		from = "ConfigMap " + IdentityName(o.Want.Name)
@@ -310,14 +313,17 @@ func conflictOfIdentity(o Observation) string {
 		case planned != nil && !samePlan(planned, c.Initial):
 			return fmt.Sprintf("PVC %s has a different initial voter set than %s; remove the PVC's quorum label, or delete it", c.Name, from)
 		case c.FormattedFor != "" && c.FormattedFor != c.UID && !c.Accepted:
-			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), so its data may be out of date. If it is the latest and no other copy is running: kubectl annotate pvc -n %s -l %s=%s %s=true. If not, retire the PVC: kubectl annotate pvc -n %s %s %s=%s",
+			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), "+
+				"so its data may be out of date. If it is the latest and no other copy is running: "+
+				"kubectl annotate pvc -n %s -l %s=%s %s=true. If not, retire the PVC: kubectl annotate pvc -n %s %s %s=%s",
 				c.Name, c.UID, c.FormattedFor, o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored,
 				o.Want.Namespace, c.Name, v1alpha1.AnnotationParked, ParkedReplaced)
 		}
 		if o.Identity != nil && o.Identity.Sealed {
 			for _, v := range o.Identity.Voters {
 				if v.Claim == c.Name && v.ClaimUID != c.UID && !c.acceptedCopy() {
-					return fmt.Sprintf("PVC %s is not the one recorded in ConfigMap %s, so it was recreated or restored outside the operator; remove the PVC's quorum label, or delete it", c.Name, IdentityName(o.Want.Name))
+					return fmt.Sprintf("PVC %s is not the one recorded in ConfigMap %s, so it was recreated or restored outside the "+
+						"operator; remove the PVC's quorum label, or delete it", c.Name, IdentityName(o.Want.Name))
 				}
 			}
 		}

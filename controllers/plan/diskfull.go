@@ -43,7 +43,8 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 	if next == nil || able >= majority(o) || running-1 < majority(o) {
 		return Step{}, false
 	}
-	return remove(o, *next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
+	return remove(o, *next, v1alpha1.ReasonReplacingBroken,
+		fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
 }
 
 // agreed reports whether the members' status is recent, and shows either a leader that a majority

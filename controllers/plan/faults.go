@@ -111,7 +111,9 @@ func (o Observation) describeProblem(problem, detail, claim string) string {
 // silentNode tells the user what to do about an unreachable node. It never advises only force-deleting
 // the Pod: the process may still run, and would vote alongside its replacement.
 func silentNode(node string) string {
-	return fmt.Sprintf("node %s is unreachable. If it comes back, nothing is lost. If it will not, make sure that the machine is off, because a voter on it could still vote. Then run kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
+	return fmt.Sprintf("node %s is unreachable. If it comes back, nothing is lost. If it will not, make sure that the machine is off, "+
+		"because a voter on it could still vote. Then run kubectl taint node %s "+
+		"node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
 }
 
 // unhealthyVoter names a voter that does not contribute to commits for a known cause. It skips the
@@ -168,7 +170,8 @@ func majorityLost(o Observation) Refusal {
 // diskThere reports whether the disk recorded in the voter set is still usable. The disk of a PVC that
 // is being deleted is usable while its Pod holds it.
 func (o Observation) diskThere(m member) bool {
-	return m.claim != nil && !m.claim.VolumeLost && !o.unmountable(m.claim, m.pod) && !o.emptied(m.id) && (!m.claim.Deleting || (m.pod != nil && !m.pod.Terminating))
+	return m.claim != nil && !m.claim.VolumeLost && !o.unmountable(m.claim, m.pod) && !o.emptied(m.id) &&
+		(!m.claim.Deleting || (m.pod != nil && !m.pod.Terminating))
 }
 
 func (o Observation) emptied(id int32) bool {

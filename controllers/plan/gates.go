@@ -93,7 +93,8 @@ func gateLeader(o Observation) Refusal {
 	case o.Now.Sub(v.At) > MaxViewAge:
 		return Refusal{Reason: v1alpha1.ReasonViewStale, Message: "member status is stale; refreshing"}
 	case int(v.ConfirmedBy) < majority(o):
-		return Refusal{Reason: v1alpha1.ReasonLeaderNotConfirmed, Message: fmt.Sprintf("%d of %d voters confirm leader %d in epoch %d, %d needed", v.ConfirmedBy, len(v.Voters), v.Leader, v.Epoch, majority(o))}
+		return Refusal{Reason: v1alpha1.ReasonLeaderNotConfirmed, Message: fmt.Sprintf("%d of %d voters confirm leader %d in epoch %d, %d needed",
+			v.ConfirmedBy, len(v.Voters), v.Leader, v.Epoch, majority(o))}
 	case !v.Committed:
 		return Refusal{Reason: v1alpha1.ReasonLeaderNotCommitting, Message: fmt.Sprintf("leader %d has not committed in epoch %d yet", v.Leader, v.Epoch)}
 	}
@@ -211,12 +212,17 @@ func settled(o Observation, m member) Refusal {
 	unready := o.unready(p)
 	switch reason, why := o.notReadyCause(p); {
 	case p.Rejected:
-		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name, parenthesis(why), rejectedRetry)}
+		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name,
+			parenthesis(why), rejectedRetry)}
 	case !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", p.Name, why)}
 	case !p.Ready && unready > o.Want.MemberTimeout:
 		// Point the user to the Pod's events, because the operator may lack permission to read them.
-		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why), o.Want.Namespace, p.Name)}
+		return Refusal{
+			Reason: reason, Stalled: true,
+			Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why),
+				o.Want.Namespace, p.Name),
+		}
 	case !p.Ready:
 		return Refusal{Reason: reason, Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why))}
 	case !o.caughtUp(m):
@@ -224,12 +230,18 @@ func settled(o Observation, m member) Refusal {
 		if progress, _, _ := o.progress(m.id); progress.CaughtUpAge != nil {
 			behind = *progress.CaughtUpAge
 		}
-		return Refusal{Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout, Message: fmt.Sprintf("member %d has not caught up with the leader yet", m.id)}
+		return Refusal{
+			Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout,
+			Message: fmt.Sprintf("member %d has not caught up with the leader yet", m.id),
+		}
 	}
 	// The member has been ready for its uptime minus the time that it took to become ready. ReadySince and
 	// Started both come from the node's clock, so clock skew does not affect their difference.
 	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 {
-		return Refusal{Reason: v1alpha1.ReasonSettling, Again: left, Message: fmt.Sprintf("member %d has been ready and caught up for less than %s", m.id, o.Want.MinReady)}
+		return Refusal{
+			Reason: v1alpha1.ReasonSettling, Again: left,
+			Message: fmt.Sprintf("member %d has been ready and caught up for less than %s", m.id, o.Want.MinReady),
+		}
 	}
 	return Refusal{}
 }
@@ -239,9 +251,16 @@ func settled(o Observation, m member) Refusal {
 func gateClaim(_ Observation, m member) Refusal {
 	switch {
 	case m.claim == nil:
-		return Refusal{Reason: v1alpha1.ReasonClaimDeleting, Stalled: true, Message: fmt.Sprintf("the PVC of member %d is gone, so restarting its Pod would lose its data", m.id)}
+		return Refusal{
+			Reason: v1alpha1.ReasonClaimDeleting, Stalled: true,
+			Message: fmt.Sprintf("the PVC of member %d is gone, so restarting its Pod would lose its data", m.id),
+		}
 	case m.claim.Deleting:
-		return Refusal{Reason: v1alpha1.ReasonClaimDeleting, Stalled: true, Message: fmt.Sprintf("PVC %s is being deleted, so restarting member %d would lose its data; delete its Pod yourself if you intend that", m.claim.Name, m.id)}
+		return Refusal{
+			Reason: v1alpha1.ReasonClaimDeleting, Stalled: true,
+			Message: fmt.Sprintf("PVC %s is being deleted, so restarting member %d would lose its data; "+
+				"delete its Pod yourself if you intend that", m.claim.Name, m.id),
+		}
 	}
 	return Refusal{}
 }
@@ -281,7 +300,8 @@ func gateStableLeader(o Observation) Refusal {
 	if o.Memory.Revision == o.Revision.Name && o.Memory.LeaderChanges > maxLeaderChanges && since < leadershipStableAfter {
 		return Refusal{
 			Reason: v1alpha1.ReasonLeadershipUnstable, Stalled: true, Again: leadershipStableAfter - since,
-			Message: fmt.Sprintf("leadership changed more than %d times in this rollout; continuing when it has been stable for %s, or when the spec changes", maxLeaderChanges, leadershipStableAfter),
+			Message: fmt.Sprintf("leadership changed more than %d times in this rollout; continuing when it has been stable for %s, "+
+				"or when the spec changes", maxLeaderChanges, leadershipStableAfter),
 		}
 	}
 	return Refusal{}

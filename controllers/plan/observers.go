@@ -86,7 +86,8 @@ func spareClaims(o Observation) []*Claim {
 		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name of the new Pod
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && !c.Pending && ours && o.Want.Matches(*c) && !used {
+		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && !c.Pending &&
+			ours && o.Want.Matches(*c) && !used {
 			spare = append(spare, c)
 		}
 	}
@@ -112,7 +113,8 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 		}
 	}
 	for _, c := range o.Claims {
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && o.Want.DeleteWhenScaled && o.pod(c.NodeID) == nil &&
+		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && o.Want.DeleteWhenScaled &&
+			o.pod(c.NodeID) == nil &&
 			gateLeader(o).Reason == "" { // without a leader, its log may be the best one left
 			acts = append(acts, DeleteClaim{c.Name, c.UID, c.NodeID})
 		}

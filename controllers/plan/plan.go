@@ -55,7 +55,8 @@ var rules = []func(Observation) (Step, bool){
 func Next(o Observation) Step {
 	switch {
 	case o.Want.Deleting:
-		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
+		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; " +
+			"storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
 	case o.Want.Paused:
 		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", RequeueAfter: pollPaused}
 	}

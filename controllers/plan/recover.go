@@ -75,7 +75,8 @@ func Judge(o Observation) Verdict {
 		}
 	}
 	if len(silent) > 0 {
-		v.Why = fmt.Sprintf("these voters have disks but do not respond: %s; they may have more records than the others. Start them, or delete their PVCs and Pods if they are permanently lost", strings.Join(silent, ", "))
+		v.Why = fmt.Sprintf("these voters have disks but do not respond: %s; they may have more records than the others. Start them, "+
+			"or delete their PVCs and Pods if they are permanently lost", strings.Join(silent, ", "))
 		return v
 	}
 	v.Unheard = unheardObservers(o)
@@ -89,7 +90,8 @@ func Judge(o Observation) Verdict {
 			unfit = append(unfit, s)
 			continue
 		case s.Epoch == 0 && s.End > 0:
-			v.Why = fmt.Sprintf("member %d runs a release that does not report the epoch of its last record: set spec.image to the operator's image, then delete Pod %s to restart it with that image", s.NodeID, o.pod(s.NodeID).Name)
+			v.Why = fmt.Sprintf("member %d runs a release that does not report the epoch of its last record: "+
+				"set spec.image to the operator's image, then delete Pod %s to restart it with that image", s.NodeID, o.pod(s.NodeID).Name)
 			return v
 		}
 		if v.Claim == "" || o.better(s, v.Kept) {
@@ -125,9 +127,11 @@ func (o Observation) howToSave(s Survivor) string {
 	c := o.mounted(s.NodeID)
 	keep := fmt.Sprintf("is parked. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
 	if c.Deleting {
-		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to Retain; docs/backup.md has all steps"
+		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to " +
+			"Retain; docs/backup.md has all steps"
 	}
-	return fmt.Sprintf("member %d may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", s.NodeID, s.End, c.Name, keep, o.pod(s.NodeID).Name)
+	return fmt.Sprintf("member %d may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", s.NodeID,
+		s.End, c.Name, keep, o.pod(s.NodeID).Name)
 }
 
 // unheardObservers lists the observers whose logs could not be compared. They do not block a verdict,
@@ -265,7 +269,8 @@ func (o Observation) deleteCommands() string {
 // howToRecover returns the command that requests a verdict.
 func (o Observation) howToRecover() string {
 	if !o.Recoverable {
-		return "If the disks are permanently lost, install the kind QuorumRecovery to recover from the remaining data: kubectl apply --server-side -k config/crd, from this release"
+		return "If the disks are permanently lost, install the kind QuorumRecovery to recover from the remaining data: " +
+			"kubectl apply --server-side -k config/crd, from this release"
 	}
 	return fmt.Sprintf(`If the disks are permanently lost, see what a recovery would keep: echo '{"apiVersion":"%s","kind":"QuorumRecovery","metadata":{"generateName":"%s-","namespace":"%s"},"spec":{"quorumName":"%s"}}' | kubectl create -f -`,
 		v1alpha1.GroupVersion, o.Want.Name, o.Want.Namespace, o.Want.Name)
@@ -317,7 +322,8 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		return do(v1alpha1.ReasonRecovering, "the verdict is no longer accepted; parked PVCs stay parked", MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
 	if c.Deleting && len(o.RecoverPods) == 0 {
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("PVC %s is being deleted: the verdict no longer holds", c.Name), MarkRecovery{Claim: c.Name, UID: c.UID})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("PVC %s is being deleted: the verdict no longer holds", c.Name),
+			MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
 	if s, ok := fenceLostVoters(o, c); ok {
 		return s, true
@@ -347,7 +353,8 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		done.Done = true
 		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %d continues as the only voter", r.NodeID), MarkRecovery{c.Name, c.UID, &done})
 	case p.Phase == corev1.PodFailed:
-		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not convert the disk%s; retrying. kubectl logs shows why. To get a new verdict, remove spec.acceptedVerdict", p.Name, parenthesis(p.Token, o.describeProblem(p.Problem, p.Detail, p.Claim)))
+		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not convert the disk%s; retrying. kubectl logs shows why. "+
+			"To get a new verdict, remove spec.acceptedVerdict", p.Name, parenthesis(p.Token, o.describeProblem(p.Problem, p.Detail, p.Claim)))
 		if o.Now.Sub(p.Finished) >= formatRetry {
 			s.Actions = []Action{DeleteFormatPod{p.Name, p.UID}}
 			if withdrawn {
@@ -358,9 +365,11 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		return s, ok
 	case withdrawn && p.Phase == corev1.PodPending && p.Problem != "":
 		// Delete only a Pod that cannot start. One that runs, or is about to, is left to finish.
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict is no longer accepted, and Pod %s has not started", p.Name), DeleteFormatPod{p.Name, p.UID})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict is no longer accepted, and Pod %s has not started", p.Name),
+			DeleteFormatPod{p.Name, p.UID})
 	case p.Phase == corev1.PodPending && o.Now.Sub(p.Created) > o.Want.MemberTimeout:
-		return stall(v1alpha1.ReasonRecovering, "Pod %s does not start%s; kubectl describe pod says more. To give up, remove spec.acceptedVerdict and delete that Pod", p.Name, parenthesis(p.Problem, p.Detail))
+		return stall(v1alpha1.ReasonRecovering, "Pod %s does not start%s; kubectl describe pod says more. To give up, "+
+			"remove spec.acceptedVerdict and delete that Pod", p.Name, parenthesis(p.Problem, p.Detail))
 	default:
 		return wait(v1alpha1.ReasonRecovering, "waiting for Pod %s%s", p.Name, parenthesis(p.Token, p.Problem))
 	}
@@ -421,7 +430,8 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 	case led:
 		return false, v1alpha1.ReasonNotNeeded, "the quorum has a leader", v
 	case o.Identity == nil || majorityLost(o).Reason == "":
-		return false, v1alpha1.ReasonNotNeeded, "a majority of the voters has its disks: nothing is lost, and the quorum continues once they run. If a disk is permanently damaged, delete its PVC and its Pod", v
+		return false, v1alpha1.ReasonNotNeeded, "a majority of the voters has its disks: nothing is lost, " +
+			"and the quorum continues once they run. If a disk is permanently damaged, delete its PVC and its Pod", v
 	}
 	v = Judge(o)
 	if v.ID == "" {

@@ -86,13 +86,18 @@ func (o Observation) cooldown(m member) Refusal {
 	}
 	for _, r := range slices.Backward(o.Identity.Replacements) {
 		if until := r.At.Add(cooldownSameID); r.NodeID == m.id && o.Now.Before(until) {
-			return Refusal{Reason: v1alpha1.ReasonReplacedTwice, Stalled: true, Message: fmt.Sprintf("%s, and its previous disk was replaced at %s; check its storage. The next replacement can start at %s", cause, clock(r.At), clock(until))}
+			return Refusal{
+				Reason: v1alpha1.ReasonReplacedTwice, Stalled: true,
+				Message: fmt.Sprintf("%s, and its previous disk was replaced at %s; check its storage. The next replacement can start at %s",
+					cause, clock(r.At), clock(until)),
+			}
 		}
 	}
 	if n := len(o.Identity.Replacements); n > 0 {
 		last := o.Identity.Replacements[n-1]
 		if until := last.At.Add(cooldownAny); o.Now.Before(until) {
-			return Refusal{Reason: reason, Message: fmt.Sprintf("%s; voter %d was replaced at %s, so the next replacement can start at %s", cause, last.NodeID, clock(last.At), clock(until))}
+			return Refusal{Reason: reason, Message: fmt.Sprintf("%s; voter %d was replaced at %s, so the next replacement can start at %s", cause,
+				last.NodeID, clock(last.At), clock(until))}
 		}
 	}
 	return Refusal{}
@@ -168,7 +173,8 @@ func repair(o Observation) (Step, bool) {
 		}
 		if what == diskGone { // creating a PVC is always safe
 			if m.pod != nil {
-				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; deleting its Pod, which cannot start", m.id), DeletePod{m.pod.Name, m.pod.UID, m.id})
+				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; deleting its Pod, which cannot start", m.id),
+					DeletePod{m.pod.Name, m.pod.UID, m.id})
 			}
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; creating a new one", m.id), newClaim(o, m.id))
 		}
@@ -181,11 +187,15 @@ func repair(o Observation) (Step, bool) {
 		case what == diskReplaced:
 			return removeVoter(o, m)
 		case what == diskUnusable && m.pod.corrupt():
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d exits with %s; retiring PVC %s", m.id, m.pod.Token, m.claim.Name), ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d exits with %s; retiring PVC %s", m.id, m.pod.Token, m.claim.Name),
+				ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		case what == diskUnusable:
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d can no longer mount PVC %s; retiring the PVC", m.id, m.claim.Name), ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d can no longer mount PVC %s; retiring the PVC", m.id, m.claim.Name),
+				ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		case m.pod != nil && !m.pod.Terminating && !voterTerminating(o):
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d is broken and PVC %s is being deleted; deleting its Pod to release the PVC", m.id, m.claim.Name), DeletePod{m.pod.Name, m.pod.UID, m.id})
+			return do(v1alpha1.ReasonReplacingVoter,
+				fmt.Sprintf("voter %d is broken and PVC %s is being deleted; deleting its Pod to release the PVC", m.id, m.claim.Name),
+				DeletePod{m.pod.Name, m.pod.UID, m.id})
 		}
 	}
 	return Step{}, false
@@ -218,7 +228,10 @@ func lostDisk(o Observation) Refusal {
 			}
 			return r
 		}
-		return Refusal{Reason: v1alpha1.ReasonReplacingVoter, Message: fmt.Sprintf("voter %d lost its disk; it copies the log to a new one, and then votes again", m.id)}
+		return Refusal{
+			Reason:  v1alpha1.ReasonReplacingVoter,
+			Message: fmt.Sprintf("voter %d lost its disk; it copies the log to a new one, and then votes again", m.id),
+		}
 	}
 	return Refusal{}
 }
@@ -235,9 +248,11 @@ func (o Observation) manualReplacement(m member) Refusal {
 			return fmt.Sprintf("kubectl exec -n %s %s -c quorum -- /quorum voter %s --node-id %d --directory-id %s --bootstrap-controller localhost:9093",
 				o.Want.Namespace, PodName(o.Want.Name, o.View.Leader), command, m.id, dir)
 		}
-		message += ". It has started on a new disk. To make that disk the voter, run: " + run("remove", o.entry(m.id).DirectoryID) + " && " + run("add", now.DirectoryID)
+		message += ". It has started on a new disk. To make that disk the voter, run: " + run("remove", o.entry(m.id).DirectoryID) + " && " +
+			run("add", now.DirectoryID)
 	case m.claim != nil:
-		message += fmt.Sprintf(". To start it on a new disk, run: kubectl delete -n %s pvc/%s pod/%s", o.Want.Namespace, m.claim.Name, PodName(o.Want.Name, m.id))
+		message += fmt.Sprintf(". To start it on a new disk, run: kubectl delete -n %s pvc/%s pod/%s", o.Want.Namespace, m.claim.Name,
+			PodName(o.Want.Name, m.id))
 	}
 	return Refusal{Reason: v1alpha1.ReasonVoterReplaced, Stalled: true, Message: message}
 }
@@ -283,7 +298,11 @@ func exchange(o Observation) (Step, bool) {
 		}
 		r := gateVoterChange(o)
 		if good, size := len(Contributing(o)), len(o.View.Voters); r.Reason == "" && good < size {
-			r = Refusal{Reason: v1alpha1.ReasonReplacingVoter, Message: fmt.Sprintf("PVC %s of voter %d is being deleted; the voter is replaced once all %d voters are caught up (%d are)", m.claim.Name, m.id, size, good)}
+			r = Refusal{
+				Reason: v1alpha1.ReasonReplacingVoter,
+				Message: fmt.Sprintf("PVC %s of voter %d is being deleted; the voter is replaced once all %d voters are caught up (%d are)",
+					m.claim.Name, m.id, size, good),
+			}
 		}
 		if r.Reason == "" {
 			r = o.cooldown(m)
@@ -291,7 +310,8 @@ func exchange(o Observation) (Step, bool) {
 		if r.Reason != "" {
 			return refused(r)
 		}
-		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("PVC %s of voter %d is being deleted: a new voter joins first, then this one leaves", m.claim.Name, m.id), recordReplacement(o, m))
+		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("PVC %s of voter %d is being deleted: a new voter joins first, then this one leaves",
+			m.claim.Name, m.id), recordReplacement(o, m))
 	}
 	return Step{}, false
 }

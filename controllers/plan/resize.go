@@ -75,7 +75,8 @@ func growing(o Observation) (Step, bool) {
 		case r.GaveUp || r.Problem != "" && age > problemGrace:
 			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver could not expand the volume%s", what, parenthesis(r.Problem))
 		case r.AtNode && age > o.Want.MemberTimeout:
-			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; the volume has grown, and its file system has not. Some storage drivers do that only when a Pod starts: set spec.rollout.restartedAt", what)
+			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; the volume has grown, and its file system has not. "+
+				"Some storage drivers do that only when a Pod starts: set spec.rollout.restartedAt", what)
 		case age > o.Want.MemberTimeout:
 			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver has not finished within rollout.memberTimeout", what)
 		case waits == "":

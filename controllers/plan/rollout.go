@@ -83,7 +83,8 @@ func cordonedNode(o Observation) (Step, bool) {
 	for _, m := range members(o) {
 		if m.pod != nil && !m.pod.Terminating && o.outdated(m.pod) && m.cordoned() && !m.claim.Deleting {
 			node := m.claim.PinnedTo.Name
-			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, which is cordoned. Run kubectl uncordon %s, or delete PVC %s to move the member to another node", m.id, node, node, m.claim.Name)
+			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, "+
+				"which is cordoned. Run kubectl uncordon %s, or delete PVC %s to move the member to another node", m.id, node, node, m.claim.Name)
 		}
 	}
 	return Step{}, false
@@ -127,7 +128,8 @@ func gateSteady(o Observation, p *Pod, then string) Refusal {
 	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
 		return Refusal{
 			Reason: v1alpha1.ReasonSettling, Stalled: p.Restarts >= 3, Again: need - up,
-			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s", p.Name, p.Restarts, parenthesis(p.Detail), then, need),
+			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s", p.Name, p.Restarts,
+				parenthesis(p.Detail), then, need),
 		}
 	}
 	return Refusal{}
@@ -224,7 +226,10 @@ func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 		s.RequeueAfter = left
 		return s, ok
 	}
-	h := HandOff{Leader: m.id, Epoch: o.View.Epoch, Target: heirs[0].NodeID, TargetDir: heirs[0].DirectoryID, MaxPause: o.Want.HandoffMaxPause, CatchUpTimeout: o.Want.HandoffCatchUp}
+	h := HandOff{
+		Leader: m.id, Epoch: o.View.Epoch, Target: heirs[0].NodeID, TargetDir: heirs[0].DirectoryID, MaxPause: o.Want.HandoffMaxPause,
+		CatchUpTimeout: o.Want.HandoffCatchUp,
+	}
 	for _, p := range heirs {
 		h.Candidates = append(h.Candidates, p.NodeID)
 	}

@@ -78,7 +78,11 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	case len(voters) == 1:
 		return 0, Refusal{Reason: v1alpha1.ReasonSingleVoter, Message: "the quorum has one voter: appends stop whenever it is down"}
 	case tolerates == 0 && len(down) > 0:
-		return 0, Refusal{Reason: v1alpha1.ReasonVoterNotContributing, Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed: appends stop if another one fails; not caught up: %s", len(up), len(voters), need, list(down))}
+		return 0, Refusal{
+			Reason: v1alpha1.ReasonVoterNotContributing,
+			Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed: appends stop if another one fails; not caught up: %s",
+				len(up), len(voters), need, list(down)),
+		}
 	case tolerates == 0:
 		return 0, Refusal{Reason: v1alpha1.ReasonEvenSize, Message: fmt.Sprintf("%d voters tolerate no failure; use %d", len(voters), len(voters)+1)}
 	}
@@ -90,7 +94,8 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 		{"zone", v1alpha1.ReasonZoneHoldsMajority, o.zone},
 	} {
 		if name, ids := crowded(up, domain.of); len(up)-len(ids) < need {
-			return tolerates, Refusal{Reason: domain.reason, Message: fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", domain.kind, name, list(ids))}
+			return tolerates, Refusal{Reason: domain.reason, Message: fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", domain.kind,
+				name, list(ids))}
 		}
 	}
 	if slices.ContainsFunc(up, func(m member) bool { return m.pod.ZoneUnknown && o.zone(m) == "" }) {

@@ -186,11 +186,16 @@ func gateVoterChange(o Observation) Refusal {
 	v := o.View
 	switch {
 	case v.Change != nil:
-		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d is changing the voter set: %s %d", v.Leader, v.Change.Kind, v.Change.NodeID)}
+		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d is changing the voter set: %s %d", v.Leader,
+			v.Change.Kind, v.Change.NodeID)}
 	case !v.VotersCommitted:
 		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("the newest voter set, of %d voters, is not committed yet", len(v.Voters))}
 	case !v.ChangesVoters:
-		return Refusal{Reason: v1alpha1.ReasonMembersTooOld, Stalled: true, Message: fmt.Sprintf("leader %d runs a release that does not let the operator change voters; set spec.image to the operator's own image, or a later one", v.Leader)}
+		return Refusal{
+			Reason: v1alpha1.ReasonMembersTooOld, Stalled: true,
+			Message: fmt.Sprintf("leader %d runs a release that does not let the operator change voters; "+
+				"set spec.image to the operator's own image, or a later one", v.Leader),
+		}
 	case o.handoffRunning():
 		return Refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing off to member %d", o.Handoff.From, o.Handoff.To)}
 	}
@@ -213,7 +218,10 @@ func gateAddVoter(o Observation) Refusal {
 		}
 	}
 	if good := len(Contributing(o)); size > 2 && good < size/2+1 {
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed before another one joins", good, size-1, size/2+1)}
+		return Refusal{
+			Reason:  v1alpha1.ReasonQuorumAtStake,
+			Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed before another one joins", good, size-1, size/2+1),
+		}
 	}
 	return Refusal{}
 }
@@ -241,9 +249,16 @@ func gateRemoveVoter(o Observation, m member) Refusal {
 	}
 	switch {
 	case good < need:
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %d leaves", good, size, need, m.id)}
+		return Refusal{
+			Reason:  v1alpha1.ReasonQuorumAtStake,
+			Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %d leaves", good, size, need, m.id),
+		}
 	case o.hasDisk(m) && staying < size/2+1:
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters are caught up on disks that are not being deleted, and %d are needed before voter %d leaves", staying, size, size/2+1, m.id)}
+		return Refusal{
+			Reason: v1alpha1.ReasonQuorumAtStake,
+			Message: fmt.Sprintf("%d of the other %d voters are caught up on disks that are not being deleted, "+
+				"and %d are needed before voter %d leaves", staying, size, size/2+1, m.id),
+		}
 	}
 	return Refusal{}
 }
@@ -368,7 +383,10 @@ func joinersWait(o Observation) Refusal {
 		_, why := o.notReadyCause(m.pod)
 		cause = cmp.Or(cause, why)
 		if r := settled(o, m); r.Stalled {
-			return Refusal{Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true, Message: fmt.Sprintf("%s; voter %d cannot join. %s. To recreate it, delete its PVC %s", message, m.id, r.Message, m.claim.Name)}
+			return Refusal{
+				Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true,
+				Message: fmt.Sprintf("%s; voter %d cannot join. %s. To recreate it, delete its PVC %s", message, m.id, r.Message, m.claim.Name),
+			}
 		}
 	}
 	if len(names) == 0 {
@@ -471,7 +489,8 @@ func unparkVoters(o Observation) []Action {
 	var acts []Action
 	for _, m := range voterSet(o) {
 		c := o.mounted(m.id)
-		if m.claim == nil && c != nil && c.Parked && m.id < v1alpha1.FirstObserverID && (c.ParkedAs == ParkedScaled && o.entry(m.id) != nil || o.replacementRecorded(m) && o.contributes(m)) {
+		if m.claim == nil && c != nil && c.Parked && m.id < v1alpha1.FirstObserverID && (c.ParkedAs == ParkedScaled && o.entry(m.id) != nil ||
+			o.replacementRecorded(m) && o.contributes(m)) {
 			acts = append(acts, UnparkClaim{c.Name, c.UID, m.id})
 		}
 	}

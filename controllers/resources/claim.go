@@ -31,7 +31,8 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 		Spec: corev1.PersistentVolumeClaimSpec{
 			AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.PersistentVolumeAccessMode(*storage.AccessMode)},
 			StorageClassName: storage.StorageClassName,
-			Resources:        corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(size, resource.BinarySI)}},
+			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(size,
+				resource.BinarySI)}},
 		},
 	}
 	for _, v := range a.Initial {
@@ -52,7 +53,8 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, error) {
 	id, ok := NodeID(pvc.Labels)
 	if !ok {
-		return plan.Claim{}, fmt.Errorf("PersistentVolumeClaim %s: label %s is %q, expected a node id", pvc.Name, v1alpha1.LabelNodeID, pvc.Labels[v1alpha1.LabelNodeID])
+		return plan.Claim{}, fmt.Errorf("PersistentVolumeClaim %s: label %s is %q, expected a node id", pvc.Name, v1alpha1.LabelNodeID,
+			pvc.Labels[v1alpha1.LabelNodeID])
 	}
 	voters, err := decodeVoters(pvc.Annotations[v1alpha1.AnnotationInitialVoters])
 	if err != nil {

@@ -48,7 +48,8 @@ func parseFlags() *options {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
 	flag.StringVar(&o.scenarios, "scenarios", "peers", "scenarios to measure, separated by commas: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, ours (with franz-go) and bare (ours with a bare client)")
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, "+
+		"ours (with franz-go) and bare (ours with a bare client)")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")

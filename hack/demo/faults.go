@@ -187,7 +187,8 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	}); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s failed with the leader; epoch %d → %d, gap %d ms; all are back", pod.Spec.NodeName, epoch, after.Status.Leader.Epoch, gap.Milliseconds()), nil
+	return fmt.Sprintf("%s failed with the leader; epoch %d → %d, gap %d ms; all are back", pod.Spec.NodeName, epoch, after.Status.Leader.Epoch,
+		gap.Milliseconds()), nil
 }
 
 // dropPackets makes an address of the cluster's network silent, as a machine without power is. A kill alone would

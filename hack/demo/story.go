@@ -281,7 +281,8 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 	d.rollElections += elections
 	d.longestRollGap = max(d.longestRollGap, gap)
 	if elections != 1 {
-		return "", fmt.Errorf("the rollout caused %d elections, epoch %d to %d; a handoff causes one", elections, before.Status.Leader.Epoch, after.Status.Leader.Epoch)
+		return "", fmt.Errorf("the rollout caused %d elections, epoch %d to %d; a handoff causes one", elections, before.Status.Leader.Epoch,
+			after.Status.Leader.Epoch)
 	}
 	result := fmt.Sprintf("%d members replaced, one election: epoch %d → %d; longest gap of the client %d ms",
 		len(old), before.Status.Leader.Epoch, after.Status.Leader.Epoch, gap.Milliseconds())
@@ -383,7 +384,8 @@ func (d *demo) disruptionAllowed(ctx context.Context) error {
 				if b.Status.DisruptionsAllowed == 1 && b.Status.CurrentHealthy == d.voters {
 					return "", nil
 				}
-				return fmt.Sprintf("PDB %s to allow one disruption: it allows %d, with %d healthy", b.Name, b.Status.DisruptionsAllowed, b.Status.CurrentHealthy), nil
+				return fmt.Sprintf("PDB %s to allow one disruption: it allows %d, with %d healthy", b.Name, b.Status.DisruptionsAllowed,
+					b.Status.CurrentHealthy), nil
 			}
 		}
 		return "a PodDisruptionBudget for the voters", nil

@@ -40,7 +40,8 @@ func scaleVoters(n int) func(*demo, context.Context) (string, error) {
 			allowed = len(votersOf(before)) - n
 		}
 		if elections > allowed {
-			return "", fmt.Errorf("%d elections on the way to the voters %v, want at most %d: voter %d led", elections, ids, allowed, before.Status.Leader.NodeID)
+			return "", fmt.Errorf("%d elections on the way to the voters %v, want at most %d: voter %d led", elections, ids, allowed,
+				before.Status.Leader.NodeID)
 		}
 		return fmt.Sprintf("voters %v, %d elections", ids, elections), nil
 	}

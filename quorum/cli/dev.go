@@ -134,7 +134,8 @@ func (q *devQuorum) printUsage(kept bool, form program.Output) error {
 	}
 	kcat := "kcat"
 	if q.access != "" {
-		variables = append(variables, [2]string{program.EnvConfig, q.userFile(identity.ClientFile)}, [2]string{program.EnvControllerConfig, q.userFile(identity.AdminFile)})
+		variables = append(variables, [2]string{program.EnvConfig, q.userFile(identity.ClientFile)},
+			[2]string{program.EnvControllerConfig, q.userFile(identity.AdminFile)})
 		kcat += " -F " + shellWord(q.userFile(identity.LibrdkafkaFile))
 		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(identity.ClientFile))
 	}

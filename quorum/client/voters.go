@@ -159,7 +159,8 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 		return nil, nil, fmt.Errorf("node %d belongs to cluster %s, but these are members of cluster %s", w.voter.NodeID, w.voter.ClusterID, v.ClusterID)
 	}
 	if len(v.Voters) > 0 && v.Voters[0].DirectoryID == (raft.UUID{}).String() {
-		return nil, nil, fmt.Errorf("the quorum has static voters (kraft.version 0): raise its version first: kafka-features --bootstrap-controller %s upgrade --feature kraft.version=1", v.leader)
+		return nil, nil, fmt.Errorf("the quorum has static voters (kraft.version 0): raise its version first: "+
+			"kafka-features --bootstrap-controller %s upgrade --feature kraft.version=1", v.leader)
 	}
 	request, err := w.next(w, v)
 	if err == nil && request == nil {
@@ -274,7 +275,8 @@ func addition(w *change, v *view) (kmsg.Request, error) {
 			directory = observer.DirectoryID
 		}
 		if directory != entry.DirectoryID && (observer != nil || !want.DirectoryID.IsZero()) {
-			return nil, fmt.Errorf("the voters have node %d with another directory, %s: remove the old entry first: quorum voter remove --node-id %d --directory-id %s",
+			return nil, fmt.Errorf("the voters have node %d with another directory, %s: remove the old entry first: "+
+				"quorum voter remove --node-id %d --directory-id %s",
 				want.NodeID, entry.DirectoryID, want.NodeID, entry.DirectoryID)
 		}
 		want.DirectoryID, err = raft.ParseUUID(entry.DirectoryID)
@@ -353,9 +355,11 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	case len(found) == 0 && directory.IsZero():
 		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: start it as an observer", id, v.LeaderID)}
 	case len(found) == 0:
-		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: start it as an observer", id, v.LeaderID, directory)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: start it as an observer", id,
+			v.LeaderID, directory)}
 	case len(found) > 1:
-		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: give --directory-id, or stop one of them", id, found[0].DirectoryID, found[1].DirectoryID)}
+		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: give --directory-id, or stop one of them", id,
+			found[0].DirectoryID, found[1].DirectoryID)}
 	case found[0].DirectoryID == (raft.UUID{}).String():
 		return nil, fmt.Errorf("node %d has no directory id: format it for kraft.version 1", id)
 	}

@@ -48,16 +48,21 @@ var keys = []Key{
 	text("config.revision", "", "at most 249 characters", func(s string) bool { return len(s) <= 249 }, func(c *Config, v string) { c.Revision = v },
 		"Free text that /v1/status reports. The operator uses it to see which revision of the configuration a member runs."),
 
-	kafka(custom("listeners", "", "NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH", func(c *Config, v string) (err error) {
-		c.Listeners, err = parseListeners(v)
-		return err
-	}, "The addresses to listen on. Only the controller listener is required. EXTERNAL is a second CLIENT listener for clients in another network, which get the members' EXTERNAL addresses. An empty host means all addresses, and port 0 any free port.")).required(),
+	kafka(custom("listeners", "", "NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH",
+		func(c *Config, v string) (err error) {
+			c.Listeners, err = parseListeners(v)
+			return err
+		}, "The addresses to listen on. Only the controller listener is required. EXTERNAL is a second CLIENT listener for clients in "+
+			"another network, which get the members' EXTERNAL addresses. An empty host means all addresses, and port 0 any free port.")).required(),
 	kafka(custom("advertised.listeners", "", "NAME://HOST:PORT,… without wildcard hosts", func(c *Config, v string) (err error) {
 		c.Advertised, err = parseListeners(v)
 		return err
-	}, "The addresses at which peers and clients reach the listeners. A listener that is missing here is advertised at its bind address. If that is a wildcard, the host comes from this member's entry in controller.quorum.voters or, without such an entry, from the machine's host name.")),
+	}, "The addresses at which peers and clients reach the listeners. A listener that is missing here is advertised at its bind "+
+		"address. If that is a wildcard, the host comes from this member's entry in controller.quorum.voters or, "+
+		"without such an entry, from the machine's host name.")),
 	text("external.addresses.file", "", "one absolute path", oneDir, func(c *Config, v string) { c.ExternalAddresses = v },
-		"A file with one line NODEID=HOST:PORT for each member. Clients on EXTERNAL get these addresses instead of the advertised ones. The member rereads the file every second, so an address can change without a restart."),
+		"A file with one line NODEID=HOST:PORT for each member. Clients on EXTERNAL get these addresses instead of the advertised "+
+			"ones. The member rereads the file every second, so an address can change without a restart."),
 	kafka(text("controller.listener.names", Controller, "one upper-case name", listenerName, func(c *Config, v string) { c.ControllerListener = v },
 		"Name of the listener for peers. It must be the same on every member, because it is stored in the voter set.")),
 	kafka(custom("listener.security.protocol.map", "", "NAME:PLAINTEXT,…", parseProtocolMap,
@@ -78,23 +83,37 @@ var keys = []Key{
 	kafka(text("metadata.log.dir", "", "one absolute path", oneDir, func(c *Config, v string) { c.LogDir = v },
 		"The member's data directory. Overrides log.dirs.")),
 	kafka(integer("metadata.log.segment.bytes", "1073741824", 1<<20, math.MaxInt32, func(c *Config, v int64) { c.SegmentBytes = v },
-		"The log is a sequence of files, called segments. A new segment starts at this size, at an eighth of the volume, or at metadata.max.retention.bytes (at least 8 MiB), whichever is smallest. Only closed segments can be deleted.")),
+		"The log is a sequence of files, called segments. A new segment starts at this size, at an eighth of the volume, "+
+			"or at metadata.max.retention.bytes (at least 8 MiB), whichever is smallest. Only closed segments can be deleted.")),
 	kafka(millis("metadata.log.segment.ms", "604800000", 1, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.SegmentAge = v },
 		"A new segment starts when the last one reaches this age.")),
 	kafka(integer("metadata.log.max.record.bytes.between.snapshots", "20971520", 1, math.MaxInt64, func(c *Config, v int64) { c.SnapshotBytes = v },
-		"A snapshot is created when the log has grown by this many bytes since the last snapshot, or by half of that snapshot's size if that is more. The second rule keeps a large snapshot from being rewritten after every small change. Capped at a sixteenth of the volume.")),
+		"A snapshot is created when the log has grown by this many bytes since the last snapshot, "+
+			"or by half of that snapshot's size if that is more. The second rule keeps a large snapshot from being rewritten after "+
+			"every small change. Capped at a sixteenth of the volume.")),
 	kafka(millis("metadata.log.max.snapshot.interval.ms", "3600000", 0, maxMs, func(c *Config, v time.Duration) { c.SnapshotInterval = v },
 		"A snapshot is created when the last one reaches this age, if anything has been appended since. 0 disables this.")),
 	kafka(integer("metadata.max.retention.bytes", "104857600", -1, math.MaxInt64, func(c *Config, v int64) { c.RetentionBytes = max(v, 0) },
-		"While the log and the snapshots together exceed this size, the oldest snapshot and the log before the next snapshot are deleted. The newest snapshot and the newest segment are always kept. A snapshot that another member is downloading is kept too, on two conditions: the log retained for it is no larger than the snapshot plus the growth that triggers four more, and the free space above log.reserve.bytes fits two more snapshots and the log between them. Capped at an eighth of the volume. 0 or less means no limit.")),
-	kafka(millis("metadata.max.retention.ms", "604800000", -1, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.Retention = max(v, 0) },
+		"While the log and the snapshots together exceed this size, the oldest snapshot and the log before the next snapshot are "+
+			"deleted. The newest snapshot and the newest segment are always kept. A snapshot that another member is downloading is "+
+			"kept too, on two conditions: the log retained for it is no larger than the snapshot plus the growth that triggers four "+
+			"more, and the free space above log.reserve.bytes fits two more snapshots and the log between them. Capped at an eighth of the volume. 0 or less means no limit.")),
+	kafka(millis("metadata.max.retention.ms", "604800000", -1, math.MaxInt64/int64(time.Millisecond),
+		func(c *Config, v time.Duration) { c.Retention = max(v, 0) },
 		"Snapshots older than this are deleted in the same way. 0 or less means no limit.")),
 	integer("log.reserve.bytes", "67108864", 0, math.MaxInt64, func(c *Config, v int64) { c.ReserveBytes = v },
-		"Free disk space to keep. Below it, a member refuses appends with KAFKA_STORAGE_ERROR, and a leader hands off leadership. Capped at a quarter of the volume. Compaction removes superseded records long before that, so if a member stays below its reserve, its volume is too small or other files are filling it."),
+		"Free disk space to keep. Below it, a member refuses appends with KAFKA_STORAGE_ERROR, and a leader hands off leadership. "+
+			"Capped at a quarter of the volume. Compaction removes superseded records long before that, "+
+			"so if a member stays below its reserve, its volume is too small or other files are filling it."),
 	integer("log.ballast.bytes", "8454144", 0, math.MaxInt64, func(c *Config, v int64) { c.BallastBytes = v },
-		"Size of a file that only reserves disk space. If a write fails with a full disk although free space was reported (because of a quota, or another process), the member deletes this file and retries. The member counts as below its reserve until it can recreate the file. If the file is smaller than the largest batch, the member may exit with DISK_FULL. Capped at a quarter of the volume. 0 disables it. On ZFS the file is sparse and reserves nothing."),
+		"Size of a file that only reserves disk space. If a write fails with a full disk although free space was reported (because of "+
+			"a quota, or another process), the member deletes this file and retries. The member counts as below its reserve until it "+
+			"can recreate the file. If the file is smaller than the largest batch, the member may exit with DISK_FULL. "+
+			"Capped at a quarter of the volume. 0 disables it. On ZFS the file is sparse and reserves nothing."),
 	integer("log.fill.ahead.bytes", "262144", 0, 4<<20, func(c *Config, v int64) { c.FillAheadBytes = v },
-		"Bytes of zeros to preallocate at the end of the log, which makes syncs faster. Preallocation starts once consecutive small appends add up to an eighth of this size, and the zeros are truncated 200 ms after the last append. Set 0 on a copy-on-write file system (ZFS, btrfs), or if Kafka's tools must read the files of a busy member."),
+		"Bytes of zeros to preallocate at the end of the log, which makes syncs faster. Preallocation starts once consecutive small "+
+			"appends add up to an eighth of this size, and the zeros are truncated 200 ms after the last append. "+
+			"Set 0 on a copy-on-write file system (ZFS, btrfs), or if Kafka's tools must read the files of a busy member."),
 	millis("log.scrub.interval.ms", "300000", 0, maxMs, func(c *Config, v time.Duration) { c.ScrubInterval = v },
 		"Pause between two passes of the scrub, which reads and checks all of the member's files at 4 MiB/s. 0 disables the scrub; reads are still checked."),
 	millis("lock.timeout.ms", "30000", 0, maxMs, func(c *Config, v time.Duration) { c.LockTimeout = v },
@@ -105,7 +124,8 @@ var keys = []Key{
 	kafka(millis("controller.quorum.election.backoff.max.ms", "1000", 0, maxMs, func(c *Config, v time.Duration) { c.ElectionBackoffMax = v },
 		"A resigning leader lists its preferred successors in order. The last of them waits up to this long before it starts an election.")),
 	kafka(millis("controller.quorum.fetch.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.FetchTimeout = v },
-		"A follower that cannot fetch from the leader for this long starts an election. A leader resigns if a majority has not fetched from it for 1.5 times this long.")),
+		"A follower that cannot fetch from the leader for this long starts an election. A leader resigns if a majority has not fetched "+
+			"from it for 1.5 times this long.")),
 	kafka(integer("controller.quorum.fetch.max.bytes", "1048576", 1, math.MaxInt32/2, func(c *Config, v int64) { c.FetchMaxBytes = int(v) },
 		"Maximum bytes of records that a member requests in one Fetch. At least one batch is always returned, however large.")),
 	kafka(integer("controller.quorum.fetch.snapshot.max.bytes", "1048576", 1, math.MaxInt32/2, func(c *Config, v int64) { c.SnapshotMaxBytes = int(v) },
@@ -113,13 +133,17 @@ var keys = []Key{
 	millis("controller.quorum.fetch.max.wait.ms", "500", 0, maxMs, func(c *Config, v time.Duration) { c.FetchMaxWait = v },
 		"How long the leader may hold a member's Fetch while there is no new data. (Fixed at 500 in Kafka.)"),
 	millis("controller.quorum.fetch.linger.ms", "10", 0, 100, func(c *Config, v time.Duration) { c.FetchLinger = v },
-		"How long the leader batches updates that no commit waits for: records for observers, and the high watermark for all members. Readers at other members see a record up to twice this much later. The delay grows by this value for every twenty observers, up to ten times the value. A voter batches records in the same way when twenty or more readers follow the log. A member with observer.only syncs its log once per twenty times this value. 0 sends every update immediately, as in Kafka."),
+		"How long the leader batches updates that no commit waits for: records for observers, and the high watermark for all members. "+
+			"Readers at other members see a record up to twice this much later. The delay grows by this value for every twenty "+
+			"observers, up to ten times the value. A voter batches records in the same way when twenty or more readers follow the log. "+
+			"A member with observer.only syncs its log once per twenty times this value. 0 sends every update immediately, as in Kafka."),
 	kafka(millis("controller.quorum.request.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.RequestTimeout = v },
 		"Timeout of a request to a peer.")),
 	kafka(millis("controller.quorum.retry.backoff.ms", "20", 0, maxMs, func(c *Config, v time.Duration) { c.RetryBackoff = v },
 		"Delay before a failed request to a peer is retried.")),
 	kafka(millis("controller.quorum.append.linger.ms", "0", 0, maxMs, func(c *Config, v time.Duration) { c.AppendLinger = v },
-		"How long an append waits for others to share its write. (25 in Kafka. Here, appends that arrive during a write share the next one anyway, so waiting gains little.)")),
+		"How long an append waits for others to share its write. (25 in Kafka. Here, appends that arrive during a write share the next "+
+			"one anyway, so waiting gains little.)")),
 
 	millis("shutdown.timeout.ms", "5000", 0, maxMs, func(c *Config, v time.Duration) { c.ShutdownTimeout = v },
 		"Time limit for a graceful shutdown, including the leadership handoff."),
@@ -129,7 +153,8 @@ var keys = []Key{
 		"A handoff is aborted if the successor has not nearly caught up within this time."),
 
 	enum("topic.mode", "keyed", []string{"keyed", "opaque"}, func(c *Config, v string) { c.TopicMode = TopicMode(v) },
-		"keyed: every record has a key, and a null value (a tombstone) deletes it. opaque: records are stored unchanged and never compacted, as Kafka's controllers require. Must be the same on every member."),
+		"keyed: every record has a key, and a null value (a tombstone) deletes it. opaque: "+
+			"records are stored unchanged and never compacted, as Kafka's controllers require. Must be the same on every member."),
 	text("topic.name", "__cluster_metadata", "1 to 249 characters of a-z A-Z 0-9 . _ -", ValidTopicName, func(c *Config, v string) { c.TopicName = v },
 		"Name of the only topic, in the protocol and on disk. Must be the same on every member."),
 	custom("topic.id", "AAAAAAAAAAAAAAAAAAAAAQ", "22 characters of base64url, not all zero", func(c *Config, v string) (err error) {
@@ -139,27 +164,38 @@ var keys = []Key{
 		return err
 	}, "ID of the only topic. Must be the same on every member. Never change it, because clients cache it."),
 	enum("client.read.replicas", "auto", []string{"auto", "rack", "observers", "leader"}, func(c *Config, v string) { c.ReadReplicas = ReadReplicas(v) },
-		"Where consumers are redirected to read. auto: an observer in the client's rack, else any observer, else a voter in its rack, else the leader. rack: a member in the client's rack, else the leader. observers: any observer, else the leader. leader: always the leader. Readers are spread evenly over the members that qualify. Use the same value on every member."),
+		"Where consumers are redirected to read. auto: an observer in the client's rack, else any observer, else a voter in its rack, "+
+			"else the leader. rack: a member in the client's rack, else the leader. observers: any observer, else the leader. leader: "+
+			"always the leader. Readers are spread evenly over the members that qualify. Use the same value on every member."),
 	kafka(millis("producer.id.expiration.ms", "86400000", 1, maxMs, func(c *Config, v time.Duration) { c.ProducerIDExpiry = v },
-		"The state of an idempotent producer expires after this long without an append. The producer can continue, but a batch that it retries counts as a new one. With more than 100000 producers, those idle the longest expire first.")),
+		"The state of an idempotent producer expires after this long without an append. The producer can continue, "+
+			"but a batch that it retries counts as a new one. With more than 100000 producers, those idle the longest expire first.")),
 	kafka(millis("delete.retention.ms", "86400000", 0, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.DeleteRetention = v },
-		"How long readers can still see a tombstone, counted from the first snapshot that contains it. The time is measured by the wall clock of the member that creates the snapshot. If that clock jumps forward, tombstones are removed earlier; if it jumps back, later.")),
+		"How long readers can still see a tombstone, counted from the first snapshot that contains it. "+
+			"The time is measured by the wall clock of the member that creates the snapshot. If that clock jumps forward, "+
+			"tombstones are removed earlier; if it jumps back, later.")),
 	kafka(integer("offsets.retention.minutes", "10080", 1, math.MaxInt32, func(c *Config, v int64) {
 		// Kafka allows about 4,000 years, but a time.Duration holds only 292, so cap the value.
 		c.OffsetsRetention = time.Duration(min(v, math.MaxInt64/int64(time.Minute))) * time.Minute
 	},
 		"How long the committed offsets of a consumer group are kept after its last member has left.")),
 	integer("append.max.pending", "10000", 1, 1000000, func(c *Config, v int64) { c.MaxPendingAppends = int(v) },
-		"Maximum number of appends that wait to be committed. Further ones are refused with NOT_ENOUGH_REPLICAS. A client has at most five in flight per connection."),
+		"Maximum number of appends that wait to be committed. Further ones are refused with NOT_ENOUGH_REPLICAS. "+
+			"A client has at most five in flight per connection."),
 
 	kafka(integer("message.max.bytes", "8388608", 1024, 8388608, func(c *Config, v int64) { c.MaxBatchBytes = int(v) },
 		"Maximum size of a record batch that a client appends.")),
 	kafka(integer("socket.request.max.bytes", "104857600", 65536, math.MaxInt32/2, func(c *Config, v int64) { c.MaxRequestBytes = int(v) },
-		"Maximum size of a request. A connection that announces a larger one is closed. For an append that exceeds only message.max.bytes, the member discards all but the beginning and responds with MESSAGE_TOO_LARGE.")),
+		"Maximum size of a request. A connection that announces a larger one is closed. For an append that exceeds only "+
+			"message.max.bytes, the member discards all but the beginning and responds with MESSAGE_TOO_LARGE.")),
 	kafka(integer("queued.max.request.bytes", "67108864", 1<<20, math.MaxInt64, func(c *Config, v int64) { c.MaxQueuedBytes = v },
-		"Maximum bytes of requests that one listener holds in memory. At this limit it stops reading until some requests are complete. Responses have a buffer of the same size. When that is full, the member closes the connection that has not read for the longest time.")),
+		"Maximum bytes of requests that one listener holds in memory. At this limit it stops reading until some requests are complete. "+
+			"Responses have a buffer of the same size. When that is full, the member closes the connection that has not read for the longest time.")),
 	kafka(integer("max.connections", "8000", 1, 1000000, func(c *Config, v int64) { c.MaxConnections = int(v) },
-		"Maximum connections per listener. Unless it is set, listeners other than CLIENT and EXTERNAL allow 1000. Readers may use three quarters of it; further readers are redirected to another member or refused. At the limit, a new connection evicts a refused reader, else the longest idle connection of the address that has the most, else one with a half-sent request. Producers are evicted last.")),
+		"Maximum connections per listener. Unless it is set, listeners other than CLIENT and EXTERNAL allow 1000. "+
+			"Readers may use three quarters of it; further readers are redirected to another member or refused. At the limit, "+
+			"a new connection evicts a refused reader, else the longest idle connection of the address that has the most, "+
+			"else one with a half-sent request. Producers are evicted last.")),
 	kafka(integer("max.connections.per.ip", "2147483647", 1, math.MaxInt32, func(c *Config, v int64) { c.MaxConnectionsIP = int(v) },
 		"Maximum connections from one address per listener. A further connection evicts that address's longest-idle one.")),
 	kafka(integer("max.connection.creation.rate", "1000", 1, 1000000, func(c *Config, v int64) { c.MaxConnectionRate = int(v) },

@@ -125,11 +125,13 @@ func (c *Config) finish(host Host, complain func(string, ...any)) {
 		complain("queued.max.request.bytes=%d: expected at least message.max.bytes plus 65536, %d", c.MaxQueuedBytes, c.MaxBatchBytes+64<<10)
 	}
 	if c.FetchMaxWait >= c.RequestTimeout {
-		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.request.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
+		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.request.timeout.ms, %d",
+			c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
 	}
 	// An idle leader holds each Fetch for FetchMaxWait. The follower must not time out in the meantime.
 	if c.FetchMaxWait >= c.FetchTimeout {
-		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.fetch.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
+		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.fetch.timeout.ms, %d",
+			c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
 	}
 	derive := len(c.Bootstrap) == 0
 	for i, v := range c.StaticVoters {

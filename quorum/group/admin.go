@@ -56,7 +56,8 @@ func (c *Coordinator) describe(id raft.RequestID, r Describe) {
 			d.Groups = append(d.Groups, Info{Group: name, State: "Dead", Error: GroupIDNotFound, Message: "Group " + name + " not found."})
 		case r.Consumer != (g.kind == consumers):
 			kinds := map[bool]string{true: "consumer", false: "classic"}
-			d.Groups = append(d.Groups, Info{Group: name, State: "Dead", Error: GroupIDNotFound, Message: "Group " + name + " is not a " + kinds[r.Consumer] + " group."})
+			d.Groups = append(d.Groups, Info{Group: name, State: "Dead", Error: GroupIDNotFound, Message: "Group " + name + " is not a " +
+				kinds[r.Consumer] + " group."})
 		default:
 			d.Groups = append(d.Groups, g.info())
 		}

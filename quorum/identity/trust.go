@@ -40,7 +40,8 @@ func (t Trust) Verify(chain []*x509.Certificate, now time.Time) (Name, error) {
 		}
 		for _, c := range []*x509.Certificate{leaf, authority} {
 			if now.Before(c.NotBefore) || now.After(c.NotAfter) {
-				return Name{}, fmt.Errorf("the certificate of %s is only valid from %s to %s", name, c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
+				return Name{}, fmt.Errorf("the certificate of %s is only valid from %s to %s", name, c.NotBefore.Format(time.RFC3339),
+					c.NotAfter.Format(time.RFC3339))
 			}
 		}
 		return name, nil

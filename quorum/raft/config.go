@@ -94,7 +94,8 @@ func (c *Config) validate(voters voterHistory) error {
 	case c.FetchLinger < 0:
 		return fmt.Errorf("fetch linger %v: expected 0 or more", c.FetchLinger)
 	case c.FetchMaxBytes < 1 || c.SnapshotMaxBytes < 0 || c.MaxPending < 1:
-		return fmt.Errorf("fetch size %d, snapshot fetch size %d, pending proposals %d: expected at least 1 each", c.FetchMaxBytes, c.SnapshotMaxBytes, c.MaxPending)
+		return fmt.Errorf("fetch size %d, snapshot fetch size %d, pending proposals %d: expected at least 1 each", c.FetchMaxBytes,
+			c.SnapshotMaxBytes, c.MaxPending)
 	case c.Rand == nil:
 		return errors.New("no source of randomness")
 	case c.Self.ID == None && c.State.Voted.ID != None:

@@ -245,7 +245,8 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 			n.follow(min(r.HighWatermark, max(from, n.highWatermark)))
 		}
 	case n.foreignLog(r.Batches):
-		n.distrust("the log of leader %d of epoch %d begins with none of the voters that this member was formatted with: it leads another quorum with the same cluster id",
+		n.distrust("the log of leader %d of epoch %d begins with none of the voters that this member was formatted with: "+
+			"it leads another quorum with the same cluster id",
 			n.state.Leader, n.state.Epoch)
 	default:
 		n.fetch.misses = 0

@@ -205,7 +205,8 @@ func (n *Node) convergeOrPause() {
 	case t.status.Phase == HandoffPausing:
 		n.abortHandoff(fmt.Sprintf("node %d had not fetched the last %d offsets after a pause of %v", p.key.ID, n.log.end-p.end, t.maxPause))
 	case !t.reached && t.fetched:
-		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addrs.Describe(p.key.ID.peer()), time.Duration(n.now-t.began)))
+		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addrs.Describe(p.key.ID.peer()),
+			time.Duration(n.now-t.began)))
 	case !t.fetched:
 		n.abortHandoff(fmt.Sprintf("node %d did not fetch within %v", p.key.ID, time.Duration(n.now-t.began)))
 	default:
@@ -222,7 +223,10 @@ const maxTargetProbes = 4
 // only the opposite direction.
 func (n *Node) probeTarget(t *handoffState) {
 	if v, ok := n.leader.set.ByID(t.status.Target.ID); ok && !t.reached {
-		n.sendToVoter(v, BeginQuorumEpochRequest{ClusterID: &n.cfg.ClusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints})
+		n.sendToVoter(v, BeginQuorumEpochRequest{
+			ClusterID: &n.cfg.ClusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch,
+			Endpoints: n.cfg.Endpoints,
+		})
 	}
 }
 

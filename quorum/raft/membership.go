@@ -192,7 +192,8 @@ func (n *Node) refuseChange(cluster *string, c *change) refusal {
 			return refuse(InvalidRequest, "node %d supports kraft.version %d to %d: the quorum's is %d", key.ID, r.Min, r.Max, version)
 		}
 	} else if version < 1 {
-		return refuse(UnsupportedVersion, "kraft.version is 0: upgrade it to 1 (kafka-features upgrade --feature kraft.version=1) before voters are added or removed")
+		return refuse(UnsupportedVersion, "kraft.version is 0: upgrade it to 1 (kafka-features upgrade --feature kraft.version=1) "+
+			"before voters are added or removed")
 	}
 	if why := n.refuseNow(c.kind); why.code != NoError {
 		return why
@@ -261,9 +262,11 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	switch p := &n.leader.observers[i]; {
 	case n.waitsForMore(key):
 	case n.now > p.lastFetch.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s has not fetched for %v: expected at most %v", key, time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
+		return refuse(RequestTimedOut, "node %s has not fetched for %v: expected at most %v", key,
+			time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
 	case p.lastCaughtUp == Instant(Unknown) || n.now > p.lastCaughtUp.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s is %d offsets behind and was not caught up within the last %v: wait until it has caught up", key, n.log.end-p.end, n.cfg.FetchTimeout)
+		return refuse(RequestTimedOut, "node %s is %d offsets behind and was not caught up within the last %v: wait until it has caught up", key,
+			n.log.end-p.end, n.cfg.FetchTimeout)
 	}
 	return refusal{}
 }
@@ -299,7 +302,8 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	switch {
 	case f == Misdirected:
-		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d is not the %s listener of node %d: it belongs to another quorum or member, or serves clients", e.Host, e.Port, n.cfg.Listener, key.ID))
+		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d is not the %s listener of node %d: "+
+			"it belongs to another quorum or member, or serves clients", e.Host, e.Port, n.cfg.Listener, key.ID))
 	case r == nil:
 		n.endChange(refuse(RequestTimedOut, "node %d cannot be reached at %s:%d", key.ID, e.Host, e.Port))
 	case who != nil && who.Key != key:
@@ -309,9 +313,11 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	case r.Error != NoError:
 		n.endChange(refuse(RequestTimedOut, "node %d at %s:%d answers ApiVersions with error %d", key.ID, e.Host, e.Port, r.Error))
 	case r.KRaft == nil:
-		n.endChange(refuse(InvalidRequest, "node %d at %s:%d does not offer kraft.version: it can only be an observer (observer.only=true) or is too old", key.ID, e.Host, e.Port))
+		n.endChange(refuse(InvalidRequest, "node %d at %s:%d does not offer kraft.version: "+
+			"it can only be an observer (observer.only=true) or is too old", key.ID, e.Host, e.Port))
 	case version < r.KRaft.Min || version > r.KRaft.Max:
-		n.endChange(refuse(InvalidRequest, "node %d at %s:%d supports kraft.version %d to %d: the quorum's is %d", key.ID, e.Host, e.Port, r.KRaft.Min, r.KRaft.Max, version))
+		n.endChange(refuse(InvalidRequest, "node %d at %s:%d supports kraft.version %d to %d: the quorum's is %d", key.ID, e.Host, e.Port,
+			r.KRaft.Min, r.KRaft.Max, version))
 	case c.kind == ChangeUpdate && *r.KRaft != c.voter.KRaft:
 		n.endChange(refuse(InvalidRequest, "node %d says kraft.version %v, the listener at %s:%d says %v", key.ID, c.voter.KRaft, e.Host, e.Port, *r.KRaft))
 	case version == 0:
@@ -415,12 +421,14 @@ func (n *Node) changeTimedOut() {
 		c.deadline = max(c.deadline, n.now.Add(n.cfg.RetryBackoff))
 		n.queueChange(c)
 	case c.offset != Unknown:
-		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, so check the voters", c, c.offset, n.cfg.RequestTimeout))
+		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, "+
+			"so check the voters", c, c.offset, n.cfg.RequestTimeout))
 	case c.held:
 		n.endChange(refuse(RequestTimedOut, "the disk of node %d accepted no record within %v: nothing was changed", n.cfg.Self.ID, n.cfg.RequestTimeout))
 	default:
 		e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
-		n.endChange(refuse(RequestTimedOut, "node %d did not answer at %s:%d within %v: nothing was changed", c.voter.Key.ID, e.Host, e.Port, n.cfg.RequestTimeout))
+		n.endChange(refuse(RequestTimedOut, "node %d did not answer at %s:%d within %v: nothing was changed", c.voter.Key.ID, e.Host, e.Port,
+			n.cfg.RequestTimeout))
 	}
 }
 
@@ -429,7 +437,8 @@ func (n *Node) abandonChange(c *change) {
 	switch {
 	case c == nil || c.offset != Unknown && c.early:
 	case c.offset != Unknown:
-		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost leadership before %s was committed: it may still commit, so check the voters", n.cfg.Self.ID, c))
+		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost leadership before %s was committed: it may still commit, so check the voters",
+			n.cfg.Self.ID, c))
 	default:
 		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost leadership: nothing was changed", n.cfg.Self.ID))
 	}
@@ -510,9 +519,11 @@ func (n *Node) upgradedVoters(version int16) (VoterSet, refusal) {
 		}
 		switch {
 		case !known:
-			return nil, refuse(InvalidUpdateVersion, "node %d has not reported its directory id to this leader: it must run, have one, and support kraft.version %d", v.Key.ID, version)
+			return nil, refuse(InvalidUpdateVersion, "node %d has not reported its directory id to this leader: it must run, have one, "+
+				"and support kraft.version %d", v.Key.ID, version)
 		case version < entry.KRaft.Min || version > entry.KRaft.Max:
-			return nil, refuse(InvalidUpdateVersion, "node %d supports kraft.version %d to %d: expected %d", v.Key.ID, entry.KRaft.Min, entry.KRaft.Max, version)
+			return nil, refuse(InvalidUpdateVersion, "node %d supports kraft.version %d to %d: expected %d", v.Key.ID, entry.KRaft.Min,
+				entry.KRaft.Max, version)
 		}
 		set = append(set, entry)
 	}

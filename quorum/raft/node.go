@@ -489,7 +489,8 @@ func (n *Node) raiseHighWatermark(to int64) {
 // HasReady reports whether Ready would hold any work.
 func (n *Node) HasReady() bool {
 	r := &n.ready
-	return r.Persist != nil || r.Discard || r.Chunk != nil || r.Verify || r.Install != nil || r.Truncate != nil || r.EpochStart != nil || len(r.Appends) > 0 || r.Flush ||
+	return r.Persist != nil || r.Discard || r.Chunk != nil || r.Verify || r.Install != nil || r.Truncate != nil || r.EpochStart != nil ||
+		len(r.Appends) > 0 || r.Flush ||
 		r.Lacks != nil || len(r.Answers) > 0 || len(r.Sends) > 0 || r.Stopped || r.Fatal != nil || r.HighWatermark != n.highWatermark
 }
 

@@ -306,7 +306,10 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		n.answer(id, FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start, Diverging: diverging, Snapshot: snapshot})
 		return
 	}
-	f := parkedFetch{id: id, conn: in.Conn, replica: r.Replica, offset: r.Offset, maxBytes: r.MaxBytes, deadline: n.now.Add(r.MaxWait), highWatermark: r.HighWatermark}
+	f := parkedFetch{
+		id: id, conn: in.Conn, replica: r.Replica, offset: r.Offset, maxBytes: r.MaxBytes, deadline: n.now.Add(r.MaxWait),
+		highWatermark: r.HighWatermark,
+	}
 	p, voter := l.replica(n, r.Replica)
 	wanted := false
 	if p != nil {

@@ -100,7 +100,8 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 			n.becomeUnattached(epoch, leader)
 		}
 	case n.state.Leader != leader:
-		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, which node %d leads: it belongs to another quorum with this cluster id, or was formatted with other initial controllers",
+		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, which node %d leads: "+
+			"it belongs to another quorum with this cluster id, or was formatted with other initial controllers",
 			leader, epoch, n.state.Leader)
 		return false
 	case n.role == Unattached && len(endpoints) > 0 && n.now >= n.distrustUntil:
@@ -119,7 +120,8 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 // an older copy. Resigning is safe in both cases. detectOwnRollback later tells them apart by the log.
 func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
-		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, but this node %d is not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
+		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, but this node %d is not: another process uses its id",
+			n.cfg.Self.ID, epoch, n.cfg.Self.ID)
 		return false
 	}
 	n.enter(ElectionState{Epoch: epoch, Leader: n.cfg.Self.ID, Voted: NoReplica})

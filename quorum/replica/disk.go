@@ -57,7 +57,10 @@ func (r *Replica) receive(e Fetched) {
 	r.beforeAppend()
 	batches, size, err := record.Fetched(e.Records)
 	if errors.Is(err, record.ErrUnknown) {
-		r.fail(&raft.Fatal{Reason: raft.FatalReason(storage.UnknownRecord), Message: fmt.Sprintf("the leader sent %v; a newer version of quorum can read it", err)})
+		r.fail(&raft.Fatal{
+			Reason:  raft.FatalReason(storage.UnknownRecord),
+			Message: fmt.Sprintf("the leader sent %v; a newer version of quorum can read it", err),
+		})
 		return
 	}
 	if err == nil && len(batches) > 0 {

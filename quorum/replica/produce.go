@@ -26,7 +26,8 @@ type ClientBatch struct {
 // *record.Rejection. The result keeps raw. Each visit function is called for every record.
 func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(record.Record)) (ClientBatch, error) {
 	if len(raw) > maxBytes {
-		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
+		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d",
+			len(raw), maxBytes)}
 	}
 	var c ClientBatch
 	// Preallocate the key hashes. The header's record count is not verified yet, so cap it by the batch's
@@ -141,7 +142,10 @@ func (r *Replica) timeOutProposals() {
 			r.nextTimeout = min(r.nextTimeout, w.until)
 			return false
 		}
-		r.answer(w.id, ProduceResult{Header: r.header(raft.RequestTimedOut), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: "not committed in time"})
+		r.answer(w.id, ProduceResult{
+			Header: r.header(raft.RequestTimedOut), BaseOffset: raft.Unknown, LogStart: r.topicStart(),
+			Message: "not committed in time",
+		})
 		return true
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.proposals)) { // sorted, so that responses have a deterministic order

@@ -397,7 +397,10 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 		}
 		switch {
 		case errors.Is(err, record.ErrUnknown):
-			r.fail(&raft.Fatal{Reason: raft.FatalReason(storage.UnknownRecord), Message: fmt.Sprintf("the leader's snapshot: %v; a newer version of quorum can read it", err)})
+			r.fail(&raft.Fatal{
+				Reason:  raft.FatalReason(storage.UnknownRecord),
+				Message: fmt.Sprintf("the leader's snapshot: %v; a newer version of quorum can read it", err),
+			})
 			return
 		case errors.Is(err, record.ErrCorrupt), errors.Is(err, record.ErrShort):
 			r.out.Dropped = append(r.out.Dropped, err)

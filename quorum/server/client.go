@@ -47,7 +47,8 @@ func (s *server) handleClient(r *request) error {
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
 		if body.Others && s.topicLog.Allow(s.now()) { // log the reason, since a Metadata response cannot carry it
-			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
+			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer",
+				r.conn.Remote.String())
 		}
 		r.reply(s.metadataFor(r))
 		return nil
@@ -175,7 +176,10 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		if v.Election.Leader != v.Self.ID && (f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch) {
 			elsewhere = v.Election.Leader
 		}
-		r.reply(&wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: elsewhere, Hint: v.Hint(config.Client)})
+		r.reply(&wire.ClientFetchResponse{
+			Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: elsewhere,
+			Hint: v.Hint(config.Client),
+		})
 		return nil
 	}
 	if resp := s.routeReader(r, f, v); resp != nil {

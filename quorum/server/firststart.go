@@ -56,7 +56,8 @@ func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 		if why != told {
 			p.Log.Warn("Empty directory of a static voter: check that its volume is mounted. If the member is new, it waits for the others",
 				"dir", p.cfg.LogDir, "reason", why)
-			p.opening.Store(new(fmt.Sprintf("%s is empty: check that its volume is mounted. If the member is new, it waits for the others: %s", p.cfg.LogDir, why)))
+			p.opening.Store(new(fmt.Sprintf("%s is empty: check that its volume is mounted. If the member is new, it waits for the others: %s",
+				p.cfg.LogDir, why)))
 			told = why
 		}
 		for _, report := range reports {
@@ -139,7 +140,10 @@ func answerAsNew(codec *wire.Codec, listener net.Listener, secure transport.Secu
 		case nil:
 			in.Reply(r.Answer)
 		case raft.FetchRequest:
-			in.Reply(codec.Encode(r, raft.FetchResponse{Header: raft.Header{Error: raft.NotLeaderOrFollower, Leader: raft.None}, HighWatermark: raft.Unknown}, wire.Extra{}))
+			in.Reply(codec.Encode(r, raft.FetchResponse{
+				Header:        raft.Header{Error: raft.NotLeaderOrFollower, Leader: raft.None},
+				HighWatermark: raft.Unknown,
+			}, wire.Extra{}))
 		default:
 			return fmt.Errorf("%v cannot be served before the first start", r.Header)
 		}

@@ -60,7 +60,8 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	}
 	if group.Oversized(asked) {
 		if s.groupLog.Allow(s.now()) {
-			s.Log.Warn("Refused a member of a consumer group: its names, subscription or assignment exceed 4 KiB, so subscribe to the one topic alone", "peer", r.conn.Remote.String())
+			s.Log.Warn("Refused a member of a consumer group: its names, subscription or assignment exceed 4 KiB, "+
+				"so subscribe to the one topic alone", "peer", r.conn.Remote.String())
 		}
 		r.reply(group.RefuseTooLarge(asked))
 		return nil

@@ -126,5 +126,6 @@ func (m *members) table(voters raft.VoterSet) *wire.MemberTable {
 }
 
 func same(a, b wire.Member) bool {
-	return a.Key == b.Key && a.Rack == b.Rack && a.BelowReserve == b.BelowReserve && a.Silent == b.Silent && a.Address == b.Address && slices.Equal(a.Listeners, b.Listeners)
+	return a.Key == b.Key && a.Rack == b.Rack && a.BelowReserve == b.BelowReserve && a.Silent == b.Silent && a.Address == b.Address &&
+		slices.Equal(a.Listeners, b.Listeners)
 }

@@ -113,14 +113,16 @@ func (s *server) describeOpened(st raft.Status) {
 		s.Log.Warn("Cut zeros from the middle of the log: no record is missing, but the disk has lost a change that was synced", "segment", name)
 	}
 	if st.Lacks.Offset > 0 {
-		s.Log.Warn("The log lacks committed records, so this member votes only for one that has them: if no disk has them any more, delete the file lacks and restart it",
+		s.Log.Warn("The log lacks committed records, so this member votes only for one that has them: if no disk has them any more, "+
+			"delete the file lacks and restart it",
 			"offset", st.LogEnd.Offset, "highWatermark", st.Lacks.Offset)
 	}
 	if rec.Freed > 0 {
 		s.Log.Warn("Removed the log before the newest snapshot, since the disk was below its reserve", "bytes", rec.Freed)
 	}
 	if st.KRaftVersion == 0 {
-		s.Log.Warn("The quorum has static voters (kraft.version 0): a voter that lost its disk cannot be distinguished from one that did not, so never start a voter on an empty directory")
+		s.Log.Warn("The quorum has static voters (kraft.version 0): a voter that lost its disk cannot be distinguished from one that " +
+			"did not, so never start a voter on an empty directory")
 	}
 	if s.cfg.ObserverOnly && st.IsVoter {
 		s.Log.Warn("observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove", "voter", st.Self.ID)

@@ -85,7 +85,8 @@ func (l *Loop) logChanges(before, v *view) {
 		}
 	}
 	if v.Contradiction != "" && before.Contradiction == "" {
-		l.Log.Error("Stopped following the leader: its log contradicts what is committed here. Keep this disk, and check that the leader belongs to this quorum",
+		l.Log.Error("Stopped following the leader: its log contradicts what is committed here. Keep this disk, "+
+			"and check that the leader belongs to this quorum",
 			"leader", v.Election.Leader, "epoch", v.Election.Epoch, "reason", v.Contradiction)
 	}
 	if v.Stranger != before.Stranger {

@@ -50,7 +50,8 @@ func (k faultKind) String() string {
 	return [...]string{
 		"kill", "power cut", "power cut of all", "stop", "handoff", "pause", "one-way cut", "cut pair", "isolation", "deafness",
 		"split", "slow link", "reset", "crash at a disk call", "failed fsync", "slow disk", "lost observer", "cut client", "full disk",
-		"clock jump", "lost voter", "voter change", "rash changes", "upgrade", "slow disks", "wrong way", "new address", "false claim", "disk set back", "bit rot", "skipped",
+		"clock jump", "lost voter", "voter change", "rash changes", "upgrade", "slow disks", "wrong way", "new address", "false claim",
+		"disk set back", "bit rot", "skipped",
 	}[k]
 }
 
@@ -280,7 +281,10 @@ func (w *world) handOff(d dice) bool {
 	if m == nil || m.paused() {
 		return false
 	}
-	e := raft.Handoff{Target: raft.NoReplica, MaxPause: 250 * time.Millisecond, CatchUpTimeout: d.between(100*time.Millisecond, 3*time.Second), DryRun: d.chance(0.1)}
+	e := raft.Handoff{
+		Target: raft.NoReplica, MaxPause: 250 * time.Millisecond, CatchUpTimeout: d.between(100*time.Millisecond, 3*time.Second),
+		DryRun: d.chance(0.1),
+	}
 	if d.chance(0.5) {
 		e.Target = w.members[d.IntN(len(w.members))].key
 	}

@@ -313,7 +313,8 @@ func (c *consumer) work() {
 			if at < floor && c.team.late[at] {
 				c.team.acked = at
 			} else if at < floor {
-				c.team.w.violate("CommittedOffset", "%s is told offset %d in generation %d, and %d was committed before it asked", c.id, at, c.generation, floor)
+				c.team.w.violate("CommittedOffset", "%s is told offset %d in generation %d, and %d was committed before it asked", c.id, at,
+					c.generation, floor)
 			}
 			c.position = max(at, 0)
 			c.rest()
@@ -322,19 +323,20 @@ func (c *consumer) work() {
 	}
 	next := c.position + 1 + int64(c.dice.IntN(3))
 	told := c.team.told
-	c.ask(group.Commit{Group: "team", Member: c.id, Generation: c.generation, Position: group.Position{Offset: next, Epoch: -1}}, func(response group.Response) {
-		if code := codeOf(response); code != raft.NoError {
-			c.rejoin(code)
-			return
-		}
-		if c.generation < told {
-			c.team.w.violate("OldCommit", "%s committed for generation %d, and in %d somebody was told to read before", c.id, c.generation, told)
-		}
-		c.position = next
-		c.team.commits++
-		c.team.acked = max(c.team.acked, next)
-		c.rest()
-	})
+	c.ask(group.Commit{Group: "team", Member: c.id, Generation: c.generation, Position: group.Position{Offset: next, Epoch: -1}},
+		func(response group.Response) {
+			if code := codeOf(response); code != raft.NoError {
+				c.rejoin(code)
+				return
+			}
+			if c.generation < told {
+				c.team.w.violate("OldCommit", "%s committed for generation %d, and in %d somebody was told to read before", c.id, c.generation, told)
+			}
+			c.position = next
+			c.team.commits++
+			c.team.acked = max(c.team.acked, next)
+			c.rest()
+		})
 }
 
 // close ends all consumers, as a crash would.

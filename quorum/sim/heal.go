@@ -286,7 +286,8 @@ func (w *world) converged(healed []bool) bool {
 		if !healed[i] || w.lockedOut(m, leader) {
 			continue
 		}
-		if !m.up || m.stopping || m == leader && !m.seen.voter || m.disk.log.end != end || m.seen.highWatermark != end || m.seen.leader != leader.id || m.seen.epoch != leader.seen.epoch {
+		if !m.up || m.stopping || m == leader && !m.seen.voter || m.disk.log.end != end || m.seen.highWatermark != end ||
+			m.seen.leader != leader.id || m.seen.epoch != leader.seen.epoch {
 			return false
 		}
 	}
@@ -310,9 +311,11 @@ func (m *member) situation() string {
 		return fmt.Sprintf("node %d is down, its log ends at %d", m.id, m.disk.log.end)
 	}
 	s := &m.seen
-	return fmt.Sprintf("node %d: %v of epoch %d (voter %v of %v), leader %d, log end %d, flushed %d, high watermark %d", m.id, s.role, s.epoch, s.voter, ids(s.voters), s.leader, m.disk.log.end, m.disk.log.durableEnd(), s.highWatermark)
+	return fmt.Sprintf("node %d: %v of epoch %d (voter %v of %v), leader %d, log end %d, flushed %d, high watermark %d", m.id, s.role, s.epoch,
+		s.voter, ids(s.voters), s.leader, m.disk.log.end, m.disk.log.durableEnd(), s.highWatermark)
 }
 
 func (c *client) situation() string {
-	return fmt.Sprintf("client %d: producer id %d, %d appends open, reading %v, thinks node %d leads", c.id, c.producer, len(c.window), c.reading != nil, c.w.members[c.leader.at].id)
+	return fmt.Sprintf("client %d: producer id %d, %d appends open, reading %v, thinks node %d leads", c.id, c.producer, len(c.window),
+		c.reading != nil, c.w.members[c.leader.at].id)
 }

@@ -196,7 +196,8 @@ func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
 		asked := m.peers[leader] != nil && m.peers[leader].address.Host == d.name
-		return d.to.kind == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == allHosts)
+		return d.to.kind == guarded && (asked || d.to.m.id == leader) && d.since <= since &&
+			max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == allHosts)
 	})
 }
 

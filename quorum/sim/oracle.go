@@ -240,7 +240,8 @@ func (o *oracle) checkMember(m *member) {
 		s.checkQuorum = checkQuorum{}
 	}
 	if s.role == raft.Leader && s.highWatermark != raft.Unknown && s.highWatermark <= st.EpochStart {
-		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d has committed", m.id, s.epoch, s.highWatermark, st.EpochStart)
+		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d "+
+			"has committed", m.id, s.epoch, s.highWatermark, st.EpochStart)
 	}
 	o.checkLog(m, &st)
 	o.checkVoters(m, &st)
@@ -313,7 +314,8 @@ func (o *oracle) checkNewLeader(m *member) {
 		return
 	}
 	if b := o.committed[n-1]; !held(m, b) {
-		o.w.violate("LeaderHasAllAckedValues", "node %d leads epoch %d without the committed %s; its log ends at %d", m.id, m.seen.epoch, b.where(), m.disk.log.end)
+		o.w.violate("LeaderHasAllAckedValues", "node %d leads epoch %d without the committed %s; its log ends at %d", m.id, m.seen.epoch,
+			b.where(), m.disk.log.end)
 	}
 }
 
@@ -396,7 +398,8 @@ func (o *oracle) checkVoterChange(m *member, st *raft.Status, b *batch) {
 		}
 	}
 	if hw := m.seen.highWatermark; hw <= st.EpochStart || before != nil && before.last >= hw {
-		o.w.violate("OneChangeAtATime", "node %d changes the voters to %v in %s; its high watermark is %d, its epoch starts at %d, the last set stands in %v", m.id, b.voters, b.where(), hw, st.EpochStart, before)
+		o.w.violate("OneChangeAtATime", "node %d changes the voters to %v in %s; its high watermark is %d, its epoch starts at %d, "+
+			"the last set stands in %v", m.id, b.voters, b.where(), hw, st.EpochStart, before)
 	}
 }
 
@@ -431,7 +434,10 @@ func (o *oracle) checkVoters(m *member, st *raft.Status) {
 		return
 	}
 	s.voters, s.votersIn = st.Voters, newest
-	if set := o.w.votersOf(m); !slices.EqualFunc(st.Voters, set, func(a, b raft.Voter) bool { return a.Key == b.Key && slices.Equal(a.Endpoints, b.Endpoints) }) {
+	if set := o.w.votersOf(m); !slices.EqualFunc(st.Voters, set, func(a, b raft.Voter) bool {
+		return a.Key == b.Key &&
+			slices.Equal(a.Endpoints, b.Endpoints)
+	}) {
 		o.w.violate("VotersFollowLog", "node %d goes by the voters %v, its log says %v", m.id, st.Voters, set)
 	}
 }
@@ -618,7 +624,8 @@ func (o *oracle) onRequest(m *member, r raft.Request) {
 // onResponse records a response that a member receives.
 func (o *oracle) onResponse(m *member, request raft.Request, answer raft.Response) {
 	asked, vote := request.(raft.VoteRequest)
-	if given, ok := answer.(raft.VoteResponse); ok && vote && asked.PreVote && given.Granted && asked.Epoch == m.seen.epoch && !slices.Contains(m.seen.granted, asked.Voter.ID) {
+	if given, ok := answer.(raft.VoteResponse); ok && vote && asked.PreVote && given.Granted && asked.Epoch == m.seen.epoch &&
+		!slices.Contains(m.seen.granted, asked.Voter.ID) {
 		m.seen.granted = append(m.seen.granted, asked.Voter.ID)
 	}
 }

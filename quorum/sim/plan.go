@@ -235,7 +235,8 @@ func (p plan) String() string {
 		p.seed, p.voters, p.kraftVersion, p.spares, p.autoJoin, p.observers, p.clients, p.window, p.think, p.chaos)
 	fmt.Fprintf(&b, "  timers: election %v, fetch %v, request %v, linger %v, of fetches %v; fetch %d bytes, segments %d bytes, zeros ahead %d\n",
 		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchLinger, p.fetchMaxBytes, p.segmentBytes, p.fillAhead)
-	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, on a slow disk %v more (in the telling: %v), told up to %v late\n",
+	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, "+
+		"on a slow disk %v more (in the telling: %v), told up to %v late\n",
 		p.delayMin, p.delayMean, p.loss, p.duplicate, p.wire, p.driftPPM, p.flushMean, p.stall, p.stallTold, p.flushLate)
 	fmt.Fprintf(&b, "  %v; jobs interleaved %v, scrub every %v\n", p.snapshots, p.interleaved, p.scrubInterval)
 	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)

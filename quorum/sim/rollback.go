@@ -124,7 +124,8 @@ func (b *rollback) onFetchResponse(m *member, r raft.FetchResponse) {
 		// The leader's status holds only the last rollback, which may be another member's, so accept any. Skip
 		// the check if the voters have changed, because the leader does not track a member that was removed.
 		if st := l.replica.Status(); st.WentBack == nil && st.VotersOffset == b.voters {
-			b.w.violate("RollbackIsReported", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, and says nothing", l.id, b.epoch, m.id, b.left, b.end)
+			b.w.violate("RollbackIsReported", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, "+
+				"and says nothing", l.id, b.epoch, m.id, b.left, b.end)
 		}
 	}
 }

@@ -221,7 +221,8 @@ func (o *oracle) compactionDiff(b record.Batch, end int64) string {
 		return ""
 	case b.Count == 0 && b.ProducerID < 0 && b.LastOffset() == c.last && b.Epoch == c.epoch:
 		return o.skipped(b.BaseOffset, c.last+1, end)
-	case b.BaseOffset != c.base || b.LastOffset() != c.last || b.Epoch != c.epoch || b.ProducerID != c.ProducerID || b.ProducerEpoch != c.ProducerEpoch || b.BaseSequence != c.BaseSequence:
+	case b.BaseOffset != c.base || b.LastOffset() != c.last || b.Epoch != c.epoch || b.ProducerID != c.ProducerID ||
+		b.ProducerEpoch != c.ProducerEpoch || b.BaseSequence != c.BaseSequence:
 		return fmt.Sprintf("batch %d..%d of epoch %d, producer %d, in place of %s", b.BaseOffset, b.LastOffset(), b.Epoch, b.ProducerID, c.where())
 	}
 	left := maps.Collect(records(c.raw))

@@ -27,7 +27,8 @@ func (t *trace) member(m *member, format string, args ...any) {
 		return
 	}
 	role, s := m.letter(), &m.seen
-	t.line(fmt.Sprintf("%12s %5d %s %5d %6d %6d %6d  %s\n", stamp(m.w.now), m.id, role, s.epoch, m.disk.log.end, m.disk.log.durableEnd(), s.highWatermark, fmt.Sprintf(format, args...)))
+	t.line(fmt.Sprintf("%12s %5d %s %5d %6d %6d %6d  %s\n", stamp(m.w.now), m.id, role, s.epoch, m.disk.log.end, m.disk.log.durableEnd(),
+		s.highWatermark, fmt.Sprintf(format, args...)))
 }
 
 func (t *trace) client(c *client, format string, args ...any) {

@@ -173,7 +173,8 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	}
 	switch {
 	case !ok && now < p.strictUntil && b.BaseSequence != 0 && p.refused.once(p.strictUntil.Add(-strictPeriod), now, b, p.options.MaxProducers):
-		return refuse(raft.NotEnoughReplicas, "producer %d is unknown and begins with sequence %d: retry this batch, or the earlier ones first", b.ProducerID, b.BaseSequence)
+		return refuse(raft.NotEnoughReplicas, "producer %d is unknown and begins with sequence %d: retry this batch, or the earlier ones first",
+			b.ProducerID, b.BaseSequence)
 	case !ok:
 		return Decision{Verdict: Accept}
 	case b.ProducerEpoch < epoch:

@@ -331,7 +331,10 @@ func IsLeftover(name string) bool {
 	case MetaFile, EpochFile, CommittedFile, LacksFile, PartitionFile, SoleVoterFile:
 		return strings.HasSuffix(name, ".tmp")
 	}
-	for _, kind := range []string{".log.tmp", ".checkpoint.tmp", ".checkpoint.part", ".checkpoint.deleted", ".log.deleted", ".index.deleted", ".timeindex.deleted"} {
+	for _, kind := range []string{
+		".log.tmp", ".checkpoint.tmp", ".checkpoint.part", ".checkpoint.deleted", ".log.deleted", ".index.deleted",
+		".timeindex.deleted",
+	} {
 		if strings.HasSuffix(name, kind) {
 			return true
 		}
@@ -357,7 +360,8 @@ func (d *Dir) readState(names []string) (firstRun bool, err error) {
 	raw, err := vfs.ReadFile(d.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if i := slices.IndexFunc(names, ProvesRun); i >= 0 {
-			return false, fault(StateFileCorrupt, "%s is missing, although %s exists: this member may have voted in an epoch that no remaining file records; it can only rejoin with a new directory", name, names[i])
+			return false, fault(StateFileCorrupt, "%s is missing, although %s exists: this member may have voted in an epoch that no "+
+				"remaining file records; it can only rejoin with a new directory", name, names[i])
 		}
 		return true, nil
 	}

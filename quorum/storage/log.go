@@ -389,7 +389,8 @@ func (l *Log) Truncate(offset int64) error {
 	if offset < committed {
 		// The Raft core checks this too, but knows only the high watermark that this process has seen.
 		// committed.mark also covers what earlier processes have seen.
-		return l.fail(fault(TruncationBelowHW, "asked to truncate the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
+		return l.fail(fault(TruncationBelowHW, "asked to truncate the log to offset %d, but %d is committed; %s holds what a majority has lost",
+			offset, committed, l.dir))
 	}
 	keep := len(l.segments) - 1
 	for l.segments[keep].base > offset {

@@ -86,7 +86,10 @@ func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.Fe
 				if f.Error != raft.NoError && f.Hint.Leader >= 0 {
 					p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(f.Hint.Leader), int32(f.Hint.Epoch)
 					if n := f.Hint.Node; n.Host != "" && r.Version >= 16 {
-						resp.Brokers = append(resp.Brokers, kmsg.FetchResponseBroker{NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port), Rack: message(n.Rack)})
+						resp.Brokers = append(resp.Brokers, kmsg.FetchResponseBroker{
+							NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port),
+							Rack: message(n.Rack),
+						})
 					}
 				}
 			}

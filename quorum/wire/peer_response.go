@@ -264,7 +264,8 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 	}
 	switch r := resp.(type) {
 	case *kmsg.VoteResponse:
-		out := raft.VoteResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
+		out := raft.VoteResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 &&
+			c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
 		if out.TopError == 0 {
 			p := r.Topics[0].Partitions[0]
 			out.Granted = p.VoteGranted
@@ -275,7 +276,8 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 		}
 		return Reply{Response: out}, nil
 	case *kmsg.BeginQuorumEpochResponse:
-		out := raft.BeginQuorumEpochResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
+		out := raft.BeginQuorumEpochResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 &&
+			c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
 		if out.TopError == 0 {
 			p := r.Topics[0].Partitions[0]
 			c.fill(&out.Header, p.ErrorCode, p.LeaderID, p.LeaderEpoch)
@@ -285,7 +287,8 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 		}
 		return Reply{Response: out}, nil
 	case *kmsg.EndQuorumEpochResponse:
-		out := raft.EndQuorumEpochResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
+		out := raft.EndQuorumEpochResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 &&
+			c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
 		if out.TopError == 0 {
 			p := r.Topics[0].Partitions[0]
 			c.fill(&out.Header, p.ErrorCode, p.LeaderID, p.LeaderEpoch)
@@ -297,7 +300,8 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 	case *kmsg.FetchResponse:
 		return c.decodeFetchResponse(r), nil
 	case *kmsg.FetchSnapshotResponse:
-		out := raft.FetchSnapshotResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
+		out := raft.FetchSnapshotResponse{Header: top(r.ErrorCode, len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 &&
+			c.named(r.Topics[0].Topic, r.Topics[0].Partitions[0].Partition))}
 		if out.TopError != 0 {
 			return Reply{Response: out}, nil
 		}

@@ -112,12 +112,18 @@ func (c *Codec) produceResponse(r *Request, p *ProduceResponse) kmsg.Response {
 				out.ErrorMessage = message(p.Message)
 				out.LogStartOffset = p.LogStart
 				for _, n := range p.Records {
-					out.ErrorRecords = append(out.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: int32(n), ErrorMessage: message(p.Message)})
+					out.ErrorRecords = append(out.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{
+						RelativeOffset: int32(n),
+						ErrorMessage:   message(p.Message),
+					})
 				}
 				if r.Version >= 10 && p.Hint.Leader >= 0 {
 					out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = int32(p.Hint.Leader), int32(p.Hint.Epoch)
 					if n := p.Hint.Node; n.Host != "" {
-						resp.Brokers = append(resp.Brokers, kmsg.ProduceResponseBroker{NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port), Rack: message(n.Rack)})
+						resp.Brokers = append(resp.Brokers, kmsg.ProduceResponseBroker{
+							NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port),
+							Rack: message(n.Rack),
+						})
 					}
 				}
 			default:

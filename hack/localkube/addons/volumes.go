@@ -51,7 +51,8 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 	if err := v.Get(ctx, key, &claim); err != nil {
 		return err
 	}
-	if claim.Annotations[provisionedFor] != provisioner || claim.Annotations[selectedNode] == "" || claim.Spec.VolumeName != "" || claim.DeletionTimestamp != nil {
+	if claim.Annotations[provisionedFor] != provisioner || claim.Annotations[selectedNode] == "" || claim.Spec.VolumeName != "" ||
+		claim.DeletionTimestamp != nil {
 		return nil
 	}
 	var class storagev1.StorageClass
@@ -73,8 +74,11 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 			PersistentVolumeReclaimPolicy: *class.ReclaimPolicy,
 			AccessModes:                   claim.Spec.AccessModes,
 			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: claim.Spec.Resources.Requests[corev1.ResourceStorage]},
-			ClaimRef:                      &corev1.ObjectReference{Kind: "PersistentVolumeClaim", APIVersion: "v1", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID},
-			PersistentVolumeSource:        corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}},
+			ClaimRef: &corev1.ObjectReference{
+				Kind: "PersistentVolumeClaim", APIVersion: "v1", Namespace: claim.Namespace,
+				Name: claim.Name, UID: claim.UID,
+			},
+			PersistentVolumeSource: corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}},
 		},
 	})
 	if apierrors.IsAlreadyExists(err) {

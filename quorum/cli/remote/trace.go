@@ -106,7 +106,8 @@ func showTrace(w io.Writer, t *status.Trace) error {
 	whole := max(within(50, traceSteps[len(traceSteps)-1].of), 1)
 	ms := func(d status.Duration) string { return fmt.Sprintf("%.3f ms", d.Std().Seconds()*1000) }
 
-	fmt.Fprintf(w, "node %d; appends: %d, the oldest %s ago; times count from their arrival\n\n", t.NodeID, len(t.Appends), t.Appends[0].Age.Std().Round(time.Millisecond))
+	fmt.Fprintf(w, "node %d; appends: %d, the oldest %s ago; times count from their arrival\n\n", t.NodeID, len(t.Appends),
+		t.Appends[0].Age.Std().Round(time.Millisecond))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STEP\tMEDIAN\t\t99 %\tSLOWEST APPEND")
 	for _, s := range traceSteps {

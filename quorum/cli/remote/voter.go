@@ -42,7 +42,10 @@ type voterFlags struct {
 }
 
 func addVoterFlags(e *Env, cmd *cobra.Command) *voterFlags {
-	f := &voterFlags{remote: remoteFlags(e, cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…"), out: program.OutputFlag(cmd)}
+	f := &voterFlags{
+		remote: remoteFlags(e, cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…"),
+		out:    program.OutputFlag(cmd),
+	}
 	f.remote.timeout = 30 * time.Second // a member may have to catch up first
 	cmd.Flags().Lookup("timeout").DefValue = f.remote.timeout.String()
 	cmd.Flags().Int32Var(&f.node, "node-id", -1, "node id of the member")
@@ -105,7 +108,9 @@ If you omit the directory id or the endpoints, the command looks them up.
 				return err
 			}
 		}
-		return changeVoters(cmd.Context(), e, f, "is a voter", func(ctx context.Context, c *client.Client, servers []string, tell func(string)) (*client.Changed, error) {
+		return changeVoters(cmd.Context(), e, f, "is a voter", func(ctx context.Context, c *client.Client, servers []string,
+			tell func(string),
+		) (*client.Changed, error) {
 			return c.AddVoter(ctx, servers, voter, tell)
 		})
 	}
@@ -172,7 +177,9 @@ skips this check.
 		return err
 	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return changeVoters(cmd.Context(), e, f, "is no voter", func(ctx context.Context, c *client.Client, servers []string, tell func(string)) (*client.Changed, error) {
+		return changeVoters(cmd.Context(), e, f, "is no voter", func(ctx context.Context, c *client.Client, servers []string,
+			tell func(string),
+		) (*client.Changed, error) {
 			return c.RemoveVoter(ctx, servers, voter, force, tell)
 		})
 	}
@@ -182,7 +189,9 @@ skips this check.
 // progressInterval is the minimum time between progress lines.
 const progressInterval = time.Second
 
-func changeVoters(ctx context.Context, e *Env, f *voterFlags, is string, change func(context.Context, *client.Client, []string, func(string)) (*client.Changed, error)) error {
+func changeVoters(ctx context.Context, e *Env, f *voterFlags, is string, change func(context.Context, *client.Client, []string,
+	func(string)) (*client.Changed, error),
+) error {
 	ctx, cancel := context.WithTimeout(ctx, f.remote.timeout)
 	defer cancel()
 	var told time.Time

@@ -166,7 +166,8 @@ func (v *verifier) run() error {
 			v.report.Meta = *m
 		}
 	case slices.ContainsFunc(names, storage.ProvesRun):
-		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is a log directory; use its parent, the member's directory", v.dir, storage.MetaFile)}
+		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is a log directory; use its parent, "+
+			"the member's directory", v.dir, storage.MetaFile)}
 	case !ran:
 		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is not a member's directory", v.dir, storage.MetaFile)}
 	default:

@@ -174,7 +174,8 @@ func (l *logVerifier) readSmallFiles() error {
 			return err
 		}
 		if id != nil && l.Name == storage.DefaultTopic+"-0" && *id != storage.DefaultTopicID {
-			l.damage(storage.PartitionFile, doPartition, "topic id %s, expected %s for %s, unless topic.id is configured so", *id, storage.DefaultTopicID, storage.DefaultTopic)
+			l.damage(storage.PartitionFile, doPartition, "topic id %s, expected %s for %s, unless topic.id is configured so", *id,
+				storage.DefaultTopicID, storage.DefaultTopic)
 		}
 	}
 	for _, name := range l.names {
@@ -285,7 +286,8 @@ func (l *logVerifier) readSegments() error {
 			continue
 		}
 		if l.next >= 0 && base != l.next {
-			if err := l.broken(name, Part{Err: storage.OutOfPlace("the segment begins at offset %d, the previous one ends at %d", base, l.next)}, behind); err != nil {
+			if err := l.broken(name, Part{Err: storage.OutOfPlace("the segment begins at offset %d, the previous one ends at %d", base, l.next)},
+				behind); err != nil {
 				return nil //nolint:nilerr // the torn tail is where the log ends
 			}
 		}
@@ -293,7 +295,8 @@ func (l *logVerifier) readSegments() error {
 		err := l.read(name, doReplace, func(p Part) error {
 			if errors.Is(p.Err, errZerosBetween) {
 				l.sizes[name], behind = p.Position, behind-p.Bytes
-				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment continues without a gap: the next start truncates them", p.Bytes)
+				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment continues without a gap: "+
+					"the next start truncates them", p.Bytes)
 				return nil
 			}
 			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && !l.damaged {
@@ -340,7 +343,8 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 		l.cut = true
 		l.Bytes += p.Position
 		if errors.Is(p.Err, ErrZerosAhead) && p.Bytes >= behind {
-			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member preallocates them; after a crash they are a torn tail, which the next start truncates", p.Bytes)
+			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member preallocates them; "+
+				"after a crash they are a torn tail, which the next start truncates", p.Bytes)
 			return errTorn
 		}
 		l.find(Note, l.file(name), p.Position, offset, "", "torn tail of %d bytes, after the last record known to be committed: %v; %s", behind, p.Err, why)
@@ -480,10 +484,12 @@ func (l *logVerifier) checkStart() {
 	switch {
 	case !l.extent().LacksSnapshot():
 		if l.extent().SnapshotAhead() {
-			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: this is normal after a crash that follows a download or the removal of old segments; the next start begins the log at the checkpoint", l.End)
+			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: "+
+				"this is normal after a crash that follows a download or the removal of old segments; the next start begins the log at the checkpoint", l.End)
 		}
 	case ok:
-		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, but the newest intact checkpoint ends at %d: the records in between are lost", l.Start, c.id.Offset)
+		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, but the newest intact checkpoint ends at %d: "+
+			"the records in between are lost", l.Start, c.id.Offset)
 	default:
 		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, and no intact checkpoint holds the earlier records", l.Start)
 	}
@@ -505,9 +511,11 @@ func (l *logVerifier) checkEpochs() {
 		switch {
 		case ok && f.Offset == e.Offset:
 		case ok && i == 0 && f.Offset < l.Start:
-			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, before the log does (%d): this is normal after a crash that follows the removal of old segments", f.Epoch, f.Offset, l.Start)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, "+
+				"before the log does (%d): this is normal after a crash that follows the removal of old segments", f.Epoch, f.Offset, l.Start)
 		case ok:
-			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, in %s at position %d it begins at %d", f.Epoch, f.Offset, e.file, e.position, e.Offset)
+			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, in %s at position %d it begins at %d", f.Epoch, f.Offset, e.file,
+				e.position, e.Offset)
 		case e.Offset < settled:
 			l.damage(storage.EpochFile, doEpochs, "epoch %d is missing, which begins at offset %d in %s at position %d", e.Epoch, e.Offset, e.file, e.position)
 		default:
@@ -522,7 +530,8 @@ func (l *logVerifier) checkEpochs() {
 		case f.Offset >= l.End && f.Epoch > l.lastEpoch():
 			// The epoch's leader wrote nothing, or its records were truncated.
 		case l.Committed != nil && f.Offset >= settled:
-			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: this is normal after a crash that follows a truncation", f.Epoch, f.Offset)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, "+
+				"but the log has no such epoch: this is normal after a crash that follows a truncation", f.Epoch, f.Offset)
 		default:
 			e, _ := l.epochBefore(f.Offset + 1)
 			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, where the log has epoch %d", f.Epoch, f.Offset, e)
@@ -569,7 +578,8 @@ func (l *logVerifier) checkState() {
 		l.damage(storage.StateFile, doKeepState, "a vote for node %d, which is not among the voters %v", s.Voted.ID, s.Voters)
 	}
 	if s.Version == 1 && s.Voted.DirectoryID.IsZero() != (s.Voted.ID == raft.None) {
-		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, expected both or neither", s.Voted.ID, s.Voted.DirectoryID)
+		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, expected both or neither",
+			s.Voted.ID, s.Voted.DirectoryID)
 	}
 }
 
@@ -592,7 +602,8 @@ func (l *logVerifier) checkCheckpoints() {
 			continue
 		}
 		if e != c.id.Epoch {
-			l.find(Damage, l.file(c.file), -1, c.id.Offset, doCheckpoint, "is of epoch %d, but the log has epoch %d before offset %d", c.id.Epoch, e, c.id.Offset)
+			l.find(Damage, l.file(c.file), -1, c.id.Offset, doCheckpoint, "is of epoch %d, but the log has epoch %d before offset %d", c.id.Epoch,
+				e, c.id.Offset)
 			continue
 		}
 		if l.boundaries[c.id.Offset] < 0 && c.id.Offset != l.End {
@@ -645,7 +656,8 @@ func (l *logVerifier) checkVoters() {
 		switch n := changes(last, v.set); {
 		case n <= 1 || len(last) == 0:
 		case len(v.set) == 1:
-			l.find(Note, l.file(v.file), v.at, v.offset, "", "of the voters %s only %s is left: the quorum was recovered here (quorum recover)", keys(last), v.set[0].Key)
+			l.find(Note, l.file(v.file), v.at, v.offset, "", "of the voters %s only %s is left: the quorum was recovered here (quorum recover)",
+				keys(last), v.set[0].Key)
 		default:
 			l.find(Warning, l.file(v.file), v.at, v.offset, "", "the voters change from %s to %s: expected one at a time", keys(last), keys(v.set))
 		}

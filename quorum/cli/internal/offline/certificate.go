@@ -196,7 +196,8 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 		if f.observer {
 			kind = "an observer"
 		}
-		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member, kind, accessFile)
+		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member,
+			kind, accessFile)
 	}
 	if made.User != "" {
 		rights := f.role

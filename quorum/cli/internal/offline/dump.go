@@ -515,7 +515,8 @@ func (d *dumper) small(p inspect.Part) error {
 		words = []string{fmt.Sprintf("cluster %s, node %d, directory %s", v.ClusterID, v.NodeID, v.DirectoryID)}
 	case inspect.State:
 		line.State = &DumpState{v.Version, v.Epoch, v.Leader, v.Voted.ID, v.Voted.DirectoryID.String(), v.Voters}
-		words = []string{fmt.Sprintf("version %d: epoch %d, leader %s, voted for %s", v.Version, v.Epoch, nodeOrNone(raft.ReplicaKey{ID: v.Leader}), nodeOrNone(v.Voted))}
+		words = []string{fmt.Sprintf("version %d: epoch %d, leader %s, voted for %s", v.Version, v.Epoch,
+			nodeOrNone(raft.ReplicaKey{ID: v.Leader}), nodeOrNone(v.Voted))}
 		if v.Version == 0 {
 			words[0] += fmt.Sprintf(", voters %v", v.Voters)
 		}

@@ -97,7 +97,10 @@ func Format(e *Env, f FormatFlags, o program.Output) error {
 		return err
 	}
 	if o == program.AsJSON {
-		return program.PrintJSON(e.Stdout, Formatted{c.LogDir, meta.ClusterID, int32(meta.NodeID), meta.DirectoryID.String(), len(options.InitialVoters), existed})
+		return program.PrintJSON(e.Stdout, Formatted{
+			c.LogDir, meta.ClusterID, int32(meta.NodeID), meta.DirectoryID.String(),
+			len(options.InitialVoters), existed,
+		})
 	}
 	did := "formatted"
 	if existed {
@@ -175,7 +178,8 @@ func (f FormatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 			return o, fmt.Errorf("--initial-controllers has no entry for node.id=%d of %s", c.NodeID, c.File)
 		}
 		if !o.DirectoryID.IsZero() && o.DirectoryID != self.Key.DirectoryID {
-			return o, fmt.Errorf("--directory-id %s: --initial-controllers has %s for node %d: they must be the same", o.DirectoryID, self.Key.DirectoryID, c.NodeID)
+			return o, fmt.Errorf("--directory-id %s: --initial-controllers has %s for node %d: they must be the same", o.DirectoryID,
+				self.Key.DirectoryID, c.NodeID)
 		}
 		o.DirectoryID, o.InitialVoters = self.Key.DirectoryID, voters
 	}

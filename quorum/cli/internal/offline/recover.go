@@ -161,7 +161,8 @@ func judge(e *Env, dirs []string) (*Verdict, error) {
 	whole := slices.DeleteFunc(slices.Clone(all), func(s survivor) bool { return s.damage != nil })
 	if len(whole) == 0 {
 		f := all[0].damage
-		return nil, fmt.Errorf("%s is damaged: %s: %s. Nothing was changed. quorum dump --records shows what is still readable; if there is a backup or another member's directory, recover from that",
+		return nil, fmt.Errorf("%s is damaged: %s: %s. Nothing was changed. quorum dump --records shows what is still readable; "+
+			"if there is a backup or another member's directory, recover from that",
 			all[0].Directory, f.Place(), f.What)
 	}
 	v.Kept = slices.MaxFunc(whole, func(a, b survivor) int { return a.last().Compare(b.last()) })
@@ -214,7 +215,8 @@ func (v *Verdict) findLost(whole []survivor) error {
 		return nil
 	}
 	if electors > len(voters)/2 {
-		return fmt.Errorf("%d of the %d voters have their disks, a majority: %s. Start them, and nothing is lost", len(here), len(voters), strings.Join(here, ", "))
+		return fmt.Errorf("%d of the %d voters have their disks, a majority: %s. Start them, and nothing is lost", len(here), len(voters),
+			strings.Join(here, ", "))
 	}
 	return nil
 }

@@ -132,7 +132,8 @@ func printReport(w io.Writer, dir string, r *inspect.Report) error {
 		line("in use", "a member runs on it")
 	}
 	for _, l := range r.Logs {
-		line("log", "%s: offsets %d to %d, records: %d, batches: %d, segments: %d, bytes: %d", l.Name, l.Start, l.End, l.Records, l.Batches, l.Segments, l.Bytes)
+		line("log", "%s: offsets %d to %d, records: %d, batches: %d, segments: %d, bytes: %d", l.Name, l.Start, l.End, l.Records, l.Batches,
+			l.Segments, l.Bytes)
 		if l.State != nil {
 			line("election", "epoch %d, leader %s, voted for %s", l.State.Epoch, nodeOrNone(raft.ReplicaKey{ID: l.State.Leader}), nodeOrNone(l.State.Voted))
 		}

@@ -133,7 +133,8 @@ func (s *Handlers) serveLogLevel(w http.ResponseWriter, r *http.Request) {
 			err = level.UnmarshalText(text)
 		}
 		if err != nil {
-			WriteProblem(w, http.StatusBadRequest, status.Problem{Code: status.InvalidRequest, Message: fmt.Sprintf("log level %q: expected debug, info, warn or error", text)})
+			WriteProblem(w, http.StatusBadRequest,
+				status.Problem{Code: status.InvalidRequest, Message: fmt.Sprintf("log level %q: expected debug, info, warn or error", text)})
 			return
 		}
 		s.Log.Info("Changed log level", "from", s.Level.Level().String(), "to", level.String())

@@ -102,7 +102,8 @@ func (s *Handlers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 // exposeKafka writes the raft-metrics of Kafka.
 func (m *Metrics) exposeKafka(e *exposition, v *published.View) {
 	const p = "kafka_server_raft_metrics_"
-	e.gauge(p+"current_state", "1 for the state the member is in: leader, candidate, prospective, prospective-voted, unattached, unattached-voted, follower or observer.", 1, "state", kafkaState(v))
+	e.gauge(p+"current_state", "1 for the state the member is in: leader, candidate, prospective, prospective-voted, unattached, "+
+		"unattached-voted, follower or observer.", 1, "state", kafkaState(v))
 	e.gauge(p+"current_leader", "Id of the leader, -1 if not known.", float64(v.Leader))
 	vote, directory := v.Election.Voted.ID, v.Election.Voted.DirectoryID
 	if v.Role == raft.Leader || v.Role == raft.Candidate {
@@ -117,7 +118,8 @@ func (m *Metrics) exposeKafka(e *exposition, v *published.View) {
 	e.gauge(p+"number_of_voters", "Size of the newest voter set in this member's log.", float64(len(v.Voters)))
 	if v.Role == raft.Leader {
 		e.gauge(p+"number_of_observers", "Observers that fetched recently; on the leader only.", float64(observers(v)))
-		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.", flag(v.VotersOffset >= v.Status.HighWatermark))
+		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.",
+			flag(v.VotersOffset >= v.Status.HighWatermark))
 	}
 	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.CommitLatency.avg())
 	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.CommitLatency.max())
@@ -164,15 +166,17 @@ func observers(v *published.View) int {
 // exposeOwn writes the metrics that Kafka does not have.
 func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	m := s.Metrics
-	e.progress("quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
-		return float64(max(v.LogEnd.Offset-p.LogEnd, 0)), p.LogEnd >= 0
-	})
+	e.progress("quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v,
+		func(p raft.ReplicaProgress) (float64, bool) {
+			return float64(max(v.LogEnd.Offset-p.LogEnd, 0)), p.LogEnd >= 0
+		})
 	e.progress("quorum_replica_last_fetch_seconds", "Age of a replica's last Fetch; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
 		return time.Duration(s.Now() - p.LastFetch).Seconds(), p.LastFetch >= 0
 	})
 	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
 	e.gauge("quorum_kraft_version", "kraft.version of the newest record in this member's log.", float64(v.KRaftVersion))
-	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.", flag(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
+	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.",
+		flag(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
 	if v.Role == raft.Leader {
 		e.gauge("quorum_voter_change_pending", "1 while a change of the voter set is being carried out; on the leader only.", flag(v.VoterChange != nil))
 	}
@@ -192,7 +196,8 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 		e.counter("quorum_evicted_groups_total", "Idle groups deleted in this epoch to admit new ones; on the leader only.", uint64(v.Groups.Evicted))
 	}
 	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
-	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has appended them again.", flag(v.Groups.Complete))
+	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, "+
+		"until the leader has appended them again.", flag(v.Groups.Complete))
 	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.Queued()))
 	d := s.Disk()
 	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
@@ -201,11 +206,13 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
 	e.gauge("quorum_data_bytes", "Size of the newest snapshot plus the log after it.", float64(d.DataBytes))
 	if d.DataLimitBytes > 0 {
-		e.gauge("quorum_data_limit_bytes", "Value of quorum_data_bytes above which this member, as the leader, accepts only tombstones.", float64(d.DataLimitBytes))
+		e.gauge("quorum_data_limit_bytes", "Value of quorum_data_bytes above which this member, as the leader, accepts only tombstones.",
+			float64(d.DataLimitBytes))
 	}
 	e.gauge("quorum_scrub_age_seconds", "Time since all files were last checked, by the scrub or at startup.", time.Since(d.ScrubbedAt).Seconds())
 	if c := d.Corruption; c != nil {
-		e.gauge("quorum_corruption_age_seconds", "Time since this process last found corruption in its files; absent if it has found none.", time.Since(c.At).Seconds())
+		e.gauge("quorum_corruption_age_seconds", "Time since this process last found corruption in its files; absent if it has found none.",
+			time.Since(c.At).Seconds())
 	}
 	m.exposeSnapshots(e, v)
 
@@ -226,7 +233,8 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
 	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
 	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())
-	e.counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, and a former leader counts itself.", m.Rollbacks.Load())
+	e.counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, "+
+		"and a former leader counts itself.", m.Rollbacks.Load())
 	m.Requests.expose(e, "quorum_requests_total", "Requests received, by listener and kind.", "listener")
 	m.ClientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
 	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.Fsync)

@@ -36,7 +36,8 @@ func (m *Metrics) exposeSnapshots(e *exposition, v *published.View) {
 	if n := v.Snapshots.Newest; n.ID.Offset > 0 {
 		e.gauge("quorum_snapshot_offset", "Offset up to which the newest snapshot covers the log.", float64(n.ID.Offset))
 		e.gauge("quorum_snapshot_bytes", "Size of the newest snapshot.", float64(n.Size))
-		e.gauge("quorum_snapshot_records", "Records in the newest snapshot: the latest of each key, and retained tombstones; -1 if not known.", float64(n.Records))
+		e.gauge("quorum_snapshot_records", "Records in the newest snapshot: the latest of each key, and retained tombstones; -1 if not known.",
+			float64(n.Records))
 		e.gauge("quorum_snapshot_age_seconds", "Age of the newest snapshot. For one that was downloaded or found at startup, the age of its last record.",
 			(v.Snapshots.Age + time.Duration(v.Now-v.Snapshots.At)).Seconds())
 	}

@@ -54,7 +54,10 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 	}
 	for _, voter := range before.Voters {
 		if len(v.Voters) > 0 && !v.Voters.Contains(voter.Key) {
-			add(status.Event{Kind: status.VoterRemoved, Epoch: epoch, NodeID: int32(voter.Key.ID), Message: fmt.Sprintf("node %d is no longer a voter", voter.Key.ID)})
+			add(status.Event{
+				Kind: status.VoterRemoved, Epoch: epoch, NodeID: int32(voter.Key.ID),
+				Message: fmt.Sprintf("node %d is no longer a voter", voter.Key.ID),
+			})
 		}
 	}
 	return events
