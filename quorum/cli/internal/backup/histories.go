@@ -27,8 +27,8 @@ func (c *Catalog) candidates(ctx context.Context, r Request, keys Keys) ([]*Chai
 		return nil, fmt.Errorf("the location holds no complete backup, only objects such as %s: check the URL", c.example)
 	}
 	considered := c.Histories
-	if r.owner != "" && r.History == "" && r.Chain == "" {
-		considered = c.withoutEmptyOrigins(ctx, c.withoutForeign(r.owner), keys)
+	if r.History == "" && r.Chain == "" {
+		considered = c.unnamed(ctx, r.owner, keys)
 	}
 	var histories []*History
 	var chains []*Chain
@@ -52,6 +52,20 @@ func (c *Catalog) candidates(ctx context.Context, r Request, keys Keys) ([]*Chai
 		}
 	}
 	return chains, nil
+}
+
+// unnamed returns the histories that matter to a request that names none. Without an owner, origins without records are
+// ignored only once a newer history has replaced them: until then, the empty quorum may be the one that is meant.
+func (c *Catalog) unnamed(ctx context.Context, owner string, keys Keys) []*History {
+	if owner != "" {
+		return c.withoutEmptyOrigins(ctx, c.withoutForeign(owner), keys)
+	}
+	newest := c.Histories[len(c.Histories)-1]
+	kept := c.withoutEmptyOrigins(ctx, c.Histories, keys)
+	if len(kept) < len(c.Histories) && c.originHasRecords(ctx, newest.Origin, keys) {
+		return kept
+	}
+	return c.Histories
 }
 
 func (c *Catalog) notFound(name string) error {

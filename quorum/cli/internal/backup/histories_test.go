@@ -74,9 +74,17 @@ func TestTheWayBackFromAQuorumThatStartedEmpty(t *testing.T) {
 
 		result, disk := w.restoreAll(unattended)
 		restored := w.startRestored("restored", result, disk)
-		if s := restored.startBackup().current().status(); s.EarlierHistory != "" {
+		s := restored.startBackup().current().status()
+		if s.EarlierHistory != "" {
 			w.Errorf("after the restore: %+v", s)
 		}
+
+		// The empty history stays in the location, and must stop neither a clone nor "backup list".
+		if p, err := w.catalog().Latest(w.Context(), nil); err != nil || p.Chain.History() != s.History {
+			w.Errorf("the latest point is %+v (%v), want one in %s", p, err, s.History)
+		}
+		_, _, err := w.tryRestore(Request{})
+		must(w, err)
 	})
 }
 
