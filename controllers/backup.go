@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -34,7 +35,7 @@ type backup struct {
 	state    *status.Backup // the status that the Pod reports; nil if it did not respond
 	warning  warning        // from the events of a pending Pod
 	problem  string         // why the wanted Pod cannot be created or cannot run
-	waitsFor string         // what the operator has yet to create before the Pod
+	waitsFor string         // what must be created or deleted before the Pod
 }
 
 // observeBackup reads the backup's ServiceAccount and Pod. An uncached observation also requests the Pod's
@@ -54,18 +55,18 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		}
 		fact.Account = account
 		if foreign != nil {
-			b.problem = ownershipConflict(s.mq, string(account.Kind), foreign).Error()
+			b.blockedBy(s.mq, string(account.Kind), foreign)
 		}
 	}
 	pod := b.live
 	if pod == nil {
 		return nil
 	}
-	if conflict := ownershipConflict(s.mq, string(plan.KindPod), pod); conflict != nil {
+	if ownership(s.mq, pod) != ours {
+		b.blockedBy(s.mq, string(plan.KindPod), pod)
 		b.live = nil
-		b.problem = conflict.Error()
 		fact.Hash = ""
-		return nil //nolint:nilerr // BackedUp reports it
+		return nil
 	}
 	fact.Pod = &plan.BackupPod{
 		UID: pod.UID, Hash: pod.Annotations[resources.AnnotationHash], Deadline: timeOf(pod.DeletionTimestamp),
@@ -81,6 +82,15 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		b.state = r.Admin.Backup(ctx, backupTarget(b.ip))
 	}
 	return nil
+}
+
+// blockedBy notes another owner's object that has the backup's name. That of a deleted quorum is no problem: it goes away.
+func (b *backup) blockedBy(mq *v1alpha1.MetadataQuorum, kind string, foreign metav1.Object) {
+	if ownership(mq, foreign) == oldOwners {
+		b.waitsFor = fmt.Sprintf("the garbage collector to delete the previous quorum's %s %s", kind, foreign.GetName())
+		return
+	}
+	b.problem = ownershipConflict(mq, kind, foreign).Error()
 }
 
 func backupTarget(ip string) Target { return Target{NodeID: v1alpha1.BackupNodeID, IP: ip} }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 func TestTroubleWithTheBackupsAccountAffectsOnlyBackedUp(t *testing.T) {
@@ -47,6 +48,23 @@ func TestTroubleWithTheBackupsAccountAffectsOnlyBackedUp(t *testing.T) {
 		if len(s.obs.Conflicts) > 0 {
 			t.Errorf("%s: the quorum stalls on %+v", cause, s.obs.Conflicts)
 		}
+	}
+}
+
+func TestTheBackupOfADeletedQuorumIsNoFailure(t *testing.T) {
+	s := appending(passTime, 100)
+	s.mq.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: v1alpha1.BackupLocation{URL: "s3://b"}}
+	previous := metav1.OwnerReference{Kind: "MetadataQuorum", Name: s.mq.Name, UID: "previous", Controller: new(true)}
+	left := metav1.ObjectMeta{Namespace: "ns", Name: "q-backup", OwnerReferences: []metav1.OwnerReference{previous}}
+	s.backup.live = &corev1.Pod{ObjectMeta: left}
+	api := fake.NewClientBuilder().WithObjects(&corev1.ServiceAccount{ObjectMeta: left}).Build()
+	r := &MetadataQuorumReconciler{Client: api, APIReader: api}
+	if err := r.observeBackup(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	s.obs.Backup.Account.State = plan.SharedCurrent // the ServiceAccount is replaced first
+	if c := backedUp(s); c.Reason != status.BackupStarting || !strings.Contains(c.Message, "previous quorum's Pod q-backup") {
+		t.Errorf("BackedUp is %+v, want Starting, which emits no Warning", c)
 	}
 }
 
