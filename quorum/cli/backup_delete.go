@@ -49,7 +49,7 @@ func newBackupDelete(e *Env) *cobra.Command {
 		}
 		outcome := "Nothing was deleted. To delete these chains permanently, add --confirm."
 		if d.Deleted {
-			outcome = "These chains were deleted."
+			outcome = "These chains were deleted. A running backup notices within ten minutes."
 		}
 		_, err := fmt.Fprintf(e.Stdout, "%s\n%s%s\n", historyTitle(d.History, d.Owner), chainTable(d.Chains), outcome)
 		return err
