@@ -26,10 +26,10 @@ func TestAdministrativeRequestsAreLogged(t *testing.T) {
 		byPassword := requester{name: "by password", tls: k.tls(identity.Name{}), user: "admin"}
 		reader := requester{name: "reader", tls: k.tls(identity.Name{Kind: identity.User, User: "read"})}
 		viaHTTP := func(by requester, route string) func() {
-			return func() { by.http(c, m.listeners[config.Admin], route) }
+			return func() { by.http(c, m.Listeners[config.Admin], route) }
 		}
 		viaKafka := func(by requester, listener string, key int16) func() {
-			return func() { by.ask(c, map[string]*kafkaConn{}, m.listeners[listener], sampleRequest(key, 7)) }
+			return func() { by.ask(c, map[string]*kafkaConn{}, m.Listeners[listener], sampleRequest(key, 7)) }
 		}
 		for i, test := range []struct {
 			do         func()
@@ -77,11 +77,11 @@ func TestAdminRejectsCrossOriginRequests(t *testing.T) {
 			"Sec-Fetch-Site: cross-site":     http.StatusForbidden,
 			"User-Agent: curl":               http.StatusOK,
 		} {
-			request, _ := http.NewRequest(http.MethodPut, "http://"+m.listeners[config.Admin]+"/v1/loglevel", strings.NewReader("info"))
+			request, _ := http.NewRequest(http.MethodPut, "http://"+m.Listeners[config.Admin]+"/v1/loglevel", strings.NewReader("info"))
 			name, value, _ := strings.Cut(header, ": ")
 			request.Header.Set(name, value)
 			request.Host = "rebound.example"
-			response, err := c.http.Do(request)
+			response, err := c.HTTP.Do(request)
 			if err != nil {
 				t.Fatal(err)
 			}

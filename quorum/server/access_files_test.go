@@ -45,7 +45,7 @@ func TestARunningQuorumMovesToTLS(t *testing.T) {
 				continue
 			}
 			voter := requester{name: "a voter in plain", member: 1}
-			if got := voter.ask(c, map[string]*kafkaConn{}, c.leader().listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
+			if got := voter.ask(c, map[string]*kafkaConn{}, c.leader().Listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
 				t.Errorf("%s was %s at step %s", voter.name, got, step)
 			}
 		}
@@ -65,10 +65,10 @@ func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
 			k.write(m)
 			c.await("the member to take its new files", func() bool { return len(m.logs.with("Reloaded access files")) > i })
 			want := map[bool]outcome{true: answered, false: closed}[allowed]
-			if got := client.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != want {
+			if got := client.ask(c, open, m.Listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != want {
 				t.Errorf("plain clients are allowed: %t; on an old connection one was %s", allowed, got)
 			}
-			r, err := admin.Get("http://" + m.listeners[config.Admin] + "/v1/loglevel")
+			r, err := admin.Get("http://" + m.Listeners[config.Admin] + "/v1/loglevel")
 			if err == nil {
 				_, _ = io.Copy(io.Discard, r.Body) // so that the connection is used again
 				_ = r.Body.Close()
@@ -86,7 +86,7 @@ func TestWrongAccessFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
 		m := c.leader()
-		file := func(name string) string { return filepath.Join(filepath.Dir(m.access), name) }
+		file := func(name string) string { return filepath.Join(filepath.Dir(m.AccessFile), name) }
 		damage := func(name, text string) {
 			c.writeFile(file(name), []byte(text))
 		}
@@ -94,7 +94,7 @@ func TestWrongAccessFiles(t *testing.T) {
 		c.await("the member to complain", func() bool { return len(m.logs.with("Kept the access files")) > 0 })
 		c.append(c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append")), keyed("k", "v"))
 		c.stop(m)
-		backups, _ := k.signed(identity.Name{Cluster: testCluster, Kind: identity.Backup, Node: int32(m.id)})
+		backups, _ := k.signed(identity.Name{Cluster: testCluster, Kind: identity.Backup, Node: int32(m.ID)})
 		other, _ := k.signed(k.member(3))
 		elsewhere, _ := k.signed(identity.Name{Cluster: "another", Kind: identity.Voter})
 		nowhere, err := k.authority.Sign(k.member(0), []string{"q-0"}, time.Now())
@@ -115,7 +115,7 @@ func TestWrongAccessFiles(t *testing.T) {
 			damaged()
 			c.start(m)
 			var fatal *Fatal
-			if err := c.wait(m); !errors.As(err, &fatal) || fatal.Token != ConfigInvalid || !strings.Contains(err.Error(), want) {
+			if err := m.Wait(); !errors.As(err, &fatal) || fatal.Token != ConfigInvalid || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %s", err, want)
 			}
 		}
@@ -146,11 +146,11 @@ func TestCARotation(t *testing.T) {
 		}
 		c.leader()
 		thief := requester{name: "a key of the old authority", tls: oldKey}
-		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
+		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].Listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
 			t.Errorf("%s was %s", thief.name, got)
 		}
 		thief = requester{name: "the new key", tls: k.tls(k.member(1))}
-		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != answered {
+		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].Listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != answered {
 			t.Errorf("%s was %s", thief.name, got)
 		}
 	})
@@ -186,7 +186,7 @@ func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
 		k.access.Step, k.access.PlainClients = identity.StepPlain, true
 		c.prepare = func(m *testMember) {
-			if m.id < 1000 {
+			if m.ID < 1000 {
 				k.write(m)
 			}
 		}

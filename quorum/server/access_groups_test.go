@@ -32,7 +32,7 @@ func TestGroupPrefixConfinesAUser(t *testing.T) {
 		open := map[string]*kafkaConn{}
 		expect := func(by requester, request kmsg.Request, want outcome) {
 			t.Helper()
-			if got := by.ask(c, open, m.listeners[config.Client], request); got != want {
+			if got := by.ask(c, open, m.Listeners[config.Client], request); got != want {
 				t.Errorf("%s: %s %+v was %s, want %s", by.name, kmsg.NameForKey(request.Key()), request, got, want)
 			}
 		}
@@ -57,7 +57,7 @@ func TestGroupPrefixConfinesAUser(t *testing.T) {
 		expect(free, groupRequest(wire.OffsetCommit, "team-c"), answered)
 		for by, want := range map[requester]string{confined: "team-a team-b team-c", free: "other team-a team-b team-c"} {
 			listed := kmsg.NewPtrListGroupsResponse()
-			by.open(c, m.listeners[config.Client]).send(kmsg.NewPtrListGroupsRequest(), listed)
+			by.open(c, m.Listeners[config.Client]).send(kmsg.NewPtrListGroupsRequest(), listed)
 			var got []string
 			for _, g := range listed.Groups {
 				got = append(got, g.Group)
@@ -95,7 +95,7 @@ func TestAConfinedUserEvictsOnlyItsOwnGroups(t *testing.T) {
 		k.access.Users["read"] = account
 		k.reload(c, m)
 		connect := func(user string) *kafkaConn {
-			return requester{name: user, tls: k.tls(identity.Name{}), user: user}.open(c, m.listeners[config.Client])
+			return requester{name: user, tls: k.tls(identity.Name{}), user: user}.open(c, m.Listeners[config.Client])
 		}
 		commit := func(conn *kafkaConn, id string) int16 {
 			response := kmsg.NewPtrOffsetCommitResponse()

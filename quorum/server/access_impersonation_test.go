@@ -70,9 +70,9 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 						r.ClusterID = nil
 					}
 					for _, m := range []*testMember{leader, c.members[3]} {
-						vouches := key == wire.UpdateRaftVoter && id == m.id // any member may report the address at which it reached this one
-						if got := thief.ask(c, open, m.listeners[config.Controller], request); got != closed && !vouches {
-							t.Errorf("%s: %s as node %d was %s by member %d", thief.name, kmsg.NameForKey(key), id, got, m.id)
+						vouches := key == wire.UpdateRaftVoter && id == m.ID // any member may report the address at which it reached this one
+						if got := thief.ask(c, open, m.Listeners[config.Controller], request); got != closed && !vouches {
+							t.Errorf("%s: %s as node %d was %s by member %d", thief.name, kmsg.NameForKey(key), id, got, m.ID)
 						}
 					}
 				}
@@ -85,7 +85,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 			follower = c.members[1]
 		}
 		c.stop(follower)
-		leadersAddress.Store(new(leader.listeners[config.Controller]))
+		leadersAddress.Store(new(leader.Listeners[config.Controller]))
 		follower.dial = astray
 		c.start(follower)
 		c.await("the follower to identify the listener", func() bool { return len(follower.logs.with("TLS handshake with a member failed")) > 0 })
@@ -115,11 +115,11 @@ func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 		}
 		for _, m := range []*testMember{c.members[0], c.members[3]} {
 			impostor := listenAs(c, k)
-			m.bootstrap = []string{impostor.address}
+			m.Bootstrap = []string{impostor.address}
 			c.start(m)
 			c.await("some connections to the bootstrap server", func() bool { return impostor.connections.Load() >= 3 })
 			if n := impostor.received.Load(); n > 0 {
-				t.Fatalf("member %d sent the impostor %d bytes", m.id, n)
+				t.Fatalf("member %d sent the impostor %d bytes", m.ID, n)
 			}
 			c.await("the member to say why", func() bool { return len(m.logs.with("a voter was expected")) > 0 })
 			c.killMember(m)

@@ -14,7 +14,7 @@ func TestPlainObserver(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
 		k.access.Step, k.access.PlainClients = identity.StepPlain, true
 		c.prepare = func(m *testMember) {
-			if m.id < 1000 {
+			if m.ID < 1000 {
 				k.write(m)
 			}
 		}

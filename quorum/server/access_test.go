@@ -293,13 +293,13 @@ func TestAccessTable(t *testing.T) {
 		}
 		open := map[string]*kafkaConn{}
 		for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
-			requests := offered(c, k.tls(k.member(0)), m.listeners[name])
+			requests := offered(c, k.tls(k.member(0)), m.Listeners[name])
 			if len(requests) < 10 {
 				t.Fatalf("%s offers %v", name, requests)
 			}
 			for _, by := range callers {
 				if at == identity.Controller && by.tls != nil && by.tls.GetClientCertificate == nil {
-					if got := by.ask(c, open, m.listeners[name], sampleRequest(wire.ApiVersions, stranger)); got != closed {
+					if got := by.ask(c, open, m.Listeners[name], sampleRequest(wire.ApiVersions, stranger)); got != closed {
 						t.Errorf("%s: %s without a certificate was %s", name, by.name, got)
 					}
 					continue
@@ -315,12 +315,12 @@ func TestAccessTable(t *testing.T) {
 					if may := mayRequest(t, at, key, by.by); may != (want == answered) {
 						t.Errorf("%s: by the table %s from %s is %s, but mayAsk says %t", name, kmsg.NameForKey(key), by.name, want, may)
 					}
-					if got := by.ask(c, open, m.listeners[name], sampleRequest(key, by.member)); got != want {
+					if got := by.ask(c, open, m.Listeners[name], sampleRequest(key, by.member)); got != want {
 						t.Errorf("%s: %s from %s was %s, want %s", name, kmsg.NameForKey(key), by.name, got, want)
 					}
 					speaks := identity.Decide(at, key, by.by) == identity.Self
 					if other := max(1000-by.member, 0); speaks && key != wire.ApiVersions {
-						if got := by.ask(c, open, m.listeners[name], sampleRequest(key, other)); got != closed {
+						if got := by.ask(c, open, m.Listeners[name], sampleRequest(key, other)); got != closed {
 							t.Errorf("%s: %s from %s in the name of node %d was %s", name, kmsg.NameForKey(key), by.name, other, got)
 						}
 					}
@@ -329,7 +329,7 @@ func TestAccessTable(t *testing.T) {
 		}
 		plain := callers[7]
 		for _, key := range []int16{wire.Fetch, wire.FetchSnapshot} {
-			if got := plain.ask(c, open, m.listeners[config.Controller], sampleRequest(key, 0)); got != closed {
+			if got := plain.ask(c, open, m.Listeners[config.Controller], sampleRequest(key, 0)); got != closed {
 				t.Errorf("a plain %s as voter 0 was %s", kmsg.NameForKey(key), got)
 			}
 		}
@@ -339,7 +339,7 @@ func TestAccessTable(t *testing.T) {
 			}
 			for _, route := range adminRoutes {
 				want := by.by == identity.ByAdmin || by.by == identity.ByPlain
-				code := by.http(c, m.listeners[config.Admin], route)
+				code := by.http(c, m.Listeners[config.Admin], route)
 				if got := code != 0 && code != http.StatusForbidden; got != want || got && !served(route, code) || by.name == "no login" && code != 0 {
 					t.Errorf("ADMIN: %s from %s got %d", route, by.name, code)
 				}
@@ -347,8 +347,8 @@ func TestAccessTable(t *testing.T) {
 		}
 		k.access.PlainClients = false
 		k.reload(c, m)
-		if plain.open(c, m.listeners[config.Controller]) != nil || plain.open(c, m.listeners[config.Client]) != nil ||
-			plain.http(c, m.listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
+		if plain.open(c, m.Listeners[config.Controller]) != nil || plain.open(c, m.Listeners[config.Client]) != nil ||
+			plain.http(c, m.Listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
 			t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
 		}
 
@@ -358,20 +358,20 @@ func TestAccessTable(t *testing.T) {
 		k.reload(c, m)
 		clear(open)
 		for name, speakers := range map[string][]raft.NodeID{config.Controller: {stranger, 0}, config.Client: {raft.None}} {
-			for _, key := range offered(c, k.tls(k.member(0)), m.listeners[name]) {
+			for _, key := range offered(c, k.tls(k.member(0)), m.Listeners[name]) {
 				want := answered
 				if key == wire.SaslHandshake || key == wire.SaslAuthenticate {
 					want = closed
 				}
 				for _, node := range speakers {
-					if got := plain.ask(c, open, m.listeners[name], sampleRequest(key, node)); got != want {
+					if got := plain.ask(c, open, m.Listeners[name], sampleRequest(key, node)); got != want {
 						t.Errorf("%s at the step plain: a plain %s as node %d was %s, want %s", name, kmsg.NameForKey(key), node, got, want)
 					}
 				}
 			}
 		}
 		for _, route := range adminRoutes {
-			if code := plain.http(c, m.listeners[config.Admin], route); !served(route, code) {
+			if code := plain.http(c, m.Listeners[config.Admin], route); !served(route, code) {
 				t.Errorf("ADMIN at the step plain: a plain %s got %d", route, code)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 func TestClientListenerOffersOnlyAEADSuites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
-		address := c.leader().listeners[config.Client]
+		address := c.leader().Listeners[config.Client]
 		for suite, want := range map[uint16]bool{
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256:       true,
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256: true,
@@ -43,14 +43,14 @@ func TestDialingOneselfIsNoWarning(t *testing.T) {
 			k.write(m)
 			m.dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
 				selfDials.Add(1)
-				return c.connect(ctx, network, m.listeners[config.Controller])
+				return c.connect(ctx, network, m.Listeners[config.Controller])
 			}
 		}
 		c.form(3, 0)
 		c.await("the members to dial", func() bool { return selfDials.Load() > 30 })
 		for _, m := range c.members {
 			if lines := m.logs.with("TLS handshake with a member failed"); len(lines) > 0 {
-				t.Errorf("member %d logged %q", m.id, lines)
+				t.Errorf("member %d logged %q", m.ID, lines)
 			}
 		}
 	})
@@ -69,13 +69,13 @@ func TestAnotherMemberAtTheBootstrapNameIsNoWarning(t *testing.T) {
 		var behindName atomic.Pointer[testMember]
 		connections, disconnect := context.WithCancel(t.Context())
 		behindName.Store(leader)
-		observer.bootstrap = []string{name}
+		observer.Bootstrap = []string{name}
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			if address != name {
 				return nil, syscall.EHOSTUNREACH
 			}
 			m := behindName.Load()
-			conn, err := c.connect(ctx, network, m.listeners[config.Controller])
+			conn, err := c.connect(ctx, network, m.Listeners[config.Controller])
 			if err == nil && m == leader {
 				context.AfterFunc(connections, func() { _ = conn.Close() })
 			}
@@ -83,7 +83,7 @@ func TestAnotherMemberAtTheBootstrapNameIsNoWarning(t *testing.T) {
 		}
 		c.start(observer)
 		c.leader() // the observer follows it at the bootstrap name
-		behindName.Store(c.members[(leader.id+1)%3])
+		behindName.Store(c.members[(leader.ID+1)%3])
 		disconnect()
 		time.Sleep(2 * time.Second)
 		if lines := observer.logs.with("TLS handshake with a member failed"); len(lines) > 0 {

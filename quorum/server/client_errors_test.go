@@ -134,7 +134,8 @@ var errorMetric = regexp.MustCompile(`(?m)^quorum_client_errors_total\{error="(\
 // checkErrors fails the test if a member has sent a client an error that is not in the table. It runs
 // at the end of every cluster test.
 func (c *cluster) checkErrors(m *testMember) {
-	for _, told := range errorMetric.FindAllStringSubmatch(c.exposed(m), -1) {
+	_, metrics := m.Get("/metrics")
+	for _, told := range errorMetric.FindAllStringSubmatch(metrics, -1) {
 		known := false
 		for _, row := range clientErrors {
 			known = known || row.error == told[1] && row.request == told[2]
@@ -144,7 +145,7 @@ func (c *cluster) checkErrors(m *testMember) {
 			known = err == nil && strings.Contains(string(page), "`"+told[1]+"`")
 		}
 		if !known {
-			c.t.Errorf("member %d answered a client's %s with %s: decide in the table clientErrors what clients make of that", m.id, told[2], told[1])
+			c.t.Errorf("member %d answered a client's %s with %s: decide in the table clientErrors what clients make of that", m.ID, told[2], told[1])
 		}
 	}
 }

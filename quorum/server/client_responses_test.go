@@ -125,8 +125,8 @@ func TestEveryMemberDescribesTheQuorum(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := response.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
-			if p.ErrorCode != 0 || p.LeaderID != int32(leader.id) || len(p.CurrentVoters) != 3 {
-				t.Errorf("member %d: %v, leader %d, %d voters", m.id, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
+			if p.ErrorCode != 0 || p.LeaderID != int32(leader.ID) || len(p.CurrentVoters) != 3 {
+				t.Errorf("member %d: %v, leader %d, %d voters", m.ID, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
 			}
 		}
 	})
@@ -145,8 +145,8 @@ func TestDescribeLogDirs(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := response.(*kmsg.DescribeLogDirsResponse).Dirs[0]
-		if d.Dir != m.dir || d.UsableBytes <= 0 || d.TotalBytes < d.UsableBytes {
-			t.Errorf("%s has %d bytes free of %d, want both of %s", d.Dir, d.UsableBytes, d.TotalBytes, m.dir)
+		if d.Dir != m.Dir || d.UsableBytes <= 0 || d.TotalBytes < d.UsableBytes {
+			t.Errorf("%s has %d bytes free of %d, want both of %s", d.Dir, d.UsableBytes, d.TotalBytes, m.Dir)
 		}
 		if len(d.Topics) != topics || topics > 0 && d.Topics[0].Partitions[0].Size <= 0 {
 			t.Errorf("asked for topic %q: got %+v, want %d with a size", name, d.Topics, topics)
@@ -177,7 +177,7 @@ func TestErrorWithoutAcksClosesTheConnection(t *testing.T) {
 					want = io.EOF
 				}
 				if _, err := w.conn.Read(w.buf); !errors.Is(err, want) {
-					t.Errorf("topic %s, member %d, leader %d: read returned %v, want %v", names, m.id, leader.id, err, want)
+					t.Errorf("topic %s, member %d, leader %d: read returned %v, want %v", names, m.ID, leader.ID, err, want)
 				}
 			}
 		}

@@ -27,7 +27,7 @@ func (c *cluster) raw(m *testMember, request kmsg.Request) (kmsg.Response, error
 
 func (c *cluster) rawTo(m *testMember, listener string, request kmsg.Request) (kmsg.Response, error) {
 	c.t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(m.listeners[listener]), kgo.Dialer(c.connect))
+	client, err := kgo.NewClient(kgo.SeedBrokers(m.Listeners[listener]), kgo.Dialer(c.connect))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func (c *cluster) producerID(m *testMember) int64 {
 	}
 	r := response.(*kmsg.InitProducerIDResponse)
 	if r.ErrorCode != 0 || r.ProducerEpoch != 0 {
-		c.t.Fatalf("member %d: InitProducerId: %+v", m.id, r)
+		c.t.Fatalf("member %d: InitProducerId: %+v", m.ID, r)
 	}
 	return r.ProducerID
 }
@@ -101,7 +101,7 @@ func TestEveryMemberHandsOutProducerIDs(t *testing.T) {
 		for _, m := range c.members {
 			id := c.producerID(m)
 			if id < 1<<62 || seen[id] {
-				t.Errorf("member %d handed out producer id %d (%#x) after %v", m.id, id, id, seen)
+				t.Errorf("member %d handed out producer id %d (%#x) after %v", m.ID, id, id, seen)
 			}
 			seen[id] = true
 		}
@@ -159,11 +159,11 @@ func TestFollowersNameTheLeader(t *testing.T) {
 				continue
 			}
 			p, r := c.produceRaw(m, build(t, -1, -1, -1, 1), -1)
-			if code(p.ErrorCode) != kerr.NotLeaderForPartition || p.CurrentLeader.LeaderID != int32(leader.id) || p.CurrentLeader.LeaderEpoch != epoch {
-				t.Errorf("member %d: %v, leader %+v", m.id, code(p.ErrorCode), p.CurrentLeader)
+			if code(p.ErrorCode) != kerr.NotLeaderForPartition || p.CurrentLeader.LeaderID != int32(leader.ID) || p.CurrentLeader.LeaderEpoch != epoch {
+				t.Errorf("member %d: %v, leader %+v", m.ID, code(p.ErrorCode), p.CurrentLeader)
 			}
-			if len(r.Brokers) != 1 || fmt.Sprintf("%s:%d", r.Brokers[0].Host, r.Brokers[0].Port) != leader.listeners["CLIENT"] {
-				t.Errorf("member %d: endpoints %+v, want %s", m.id, r.Brokers, leader.listeners["CLIENT"])
+			if len(r.Brokers) != 1 || fmt.Sprintf("%s:%d", r.Brokers[0].Host, r.Brokers[0].Port) != leader.Listeners["CLIENT"] {
+				t.Errorf("member %d: endpoints %+v, want %s", m.ID, r.Brokers, leader.Listeners["CLIENT"])
 			}
 		}
 	})
@@ -299,7 +299,7 @@ func TestListOffsets(t *testing.T) {
 		for _, m := range c.members {
 			if m != leader {
 				if p := c.listOffset(m, replica.Latest); code(p.ErrorCode) != kerr.NotLeaderForPartition {
-					t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.id, code(p.ErrorCode))
+					t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.ID, code(p.ErrorCode))
 				}
 			}
 		}

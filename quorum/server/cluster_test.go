@@ -2,15 +2,13 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,9 +20,9 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/rig"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
@@ -47,38 +45,29 @@ type cluster struct {
 	mayErr  bool               // members may log errors without failing the test
 	dial    transport.DialFunc // how members dial; nil: connect
 	prepare func(*testMember)  // if set, called before a member starts for the first time
-	net     *memnet.Network    // nil with sockets; set it to share the network of another cluster
 
-	disk    vfs.FS // shared by all members
-	root    string // on disk: holds the members' directories
-	http    *http.Client
-	members []*testMember
-	voters  raft.VoterSet
+	*rig.Quorum // set by form
+
+	net     memnet.Net    // shared by all clusters of the test
+	disk    vfs.FS        // shared by all members
+	root    string        // on disk: holds the members' directories
+	members []*testMember // in the order of Members
 }
 
 // testMember is one member across its restarts.
 type testMember struct {
-	cluster   *cluster
-	id        raft.NodeID
-	dir       string
-	listeners map[string]string // name → host:port
-	bootstrap []string          // nil: all voters
-	extra     string            // lines of configuration
-	fs        vfs.FS
-	dial      transport.DialFunc // nil: the cluster's
-	logs      logLines
-	access    string       // its access.properties; empty: none
-	wall      atomic.Int64 // offset of its wall clock, in nanoseconds
+	*rig.Member
+	cluster *cluster
+	extra   string             // lines of configuration
+	dial    transport.DialFunc // nil: the cluster's
+	logs    logLines
+	wall    atomic.Int64 // offset of its wall clock, in nanoseconds
 
 	beforeListening, beforeDialing func(address string) // called each time, if set
 	listenError                    func() error         // if set and not nil, the error of the next Listen
 
 	held    []net.Listener // bound in advance to reserve the ports; used by the first start
 	process *process
-	cancel  context.CancelFunc
-	kill    chan struct{}
-	stopped chan struct{}
-	err     error
 }
 
 // newCluster formats and starts a quorum in memory. Voters have ids from 0, observers from 1000.
@@ -100,31 +89,16 @@ func newSocketCluster(t testing.TB, voters, observers int, extra ...string) *clu
 // form is newCluster for a cluster whose fields the test has set.
 func (c *cluster) form(voters, observers int, extra ...string) {
 	c.t.Helper()
+	c.Quorum = &rig.Quorum{T: c.t, ClusterID: testCluster, Static: c.static, Timeout: 20 * time.Second}
 	c.openMachine()
-	var set []raft.Voter
 	for id := range raft.NodeID(voters) {
-		host, port, _ := config.ParseHostPort(c.addMember(id, extra).listeners[config.Controller])
-		set = append(set, raft.Voter{
-			Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{0: 0x10, 15: byte(id)}}, KRaft: kraftVersions,
-			Endpoints: []raft.Endpoint{{Name: config.Controller, Host: host, Port: port}},
-		})
+		c.addMember(id, extra)
 	}
 	for id := range raft.NodeID(observers) {
 		c.addMember(1000+id, extra)
 	}
-	c.voters, _ = raft.NewVoterSet(set...)
-	for i, m := range c.members {
-		o := storage.FormatOptions{ClusterID: testCluster, NodeID: m.id, KRaftVersion: 1, Topic: c.topic}
-		switch {
-		case c.static:
-			o.KRaftVersion = 0
-		case i < voters:
-			o.InitialVoters = c.voters
-		}
-		if err := storage.Format(c.disk, m.dir, o); err != nil {
-			c.t.Fatal(err)
-		}
-	}
+	c.SetVoters(voters, 0)
+	c.Format()
 	for _, m := range c.members {
 		if c.prepare != nil {
 			c.prepare(m)
@@ -137,34 +111,36 @@ func (c *cluster) form(voters, observers int, extra ...string) {
 // addMember reserves addresses and a directory for a member. It neither formats nor starts it.
 func (c *cluster) addMember(id raft.NodeID, extra []string) *testMember {
 	c.t.Helper()
-	m := &testMember{
-		cluster: c, id: id, dir: filepath.Join(c.root, fmt.Sprintf("%d-node-%d", len(c.members), id)),
-		listeners: map[string]string{}, extra: strings.Join(extra, "\n"), fs: c.disk,
+	m := &testMember{Member: c.NewMember(id, "127.0.0.1"), cluster: c, extra: strings.Join(extra, "\n")}
+	m.Disk, m.Dir = c.disk, filepath.Join(c.root, fmt.Sprintf("%d-node-%d", len(c.members), id))
+	m.Launch = m.launch
+	if c.topic != "" {
+		m.Properties = []string{"topic.name=" + c.topic}
 	}
 	for _, name := range []string{config.Controller, config.Client, config.Admin, config.Health} {
 		m.reserve(name, "127.0.0.1:0")
 	}
 	c.members = append(c.members, m)
+	c.Members = append(c.Members, m.Member)
 	return m
 }
 
 // reserve binds an address for one of the member's listeners.
 func (m *testMember) reserve(listener, address string) {
 	l := m.cluster.mustListen(address)
-	m.held, m.listeners[listener] = append(m.held, l), l.Addr().String()
+	m.held, m.Listeners[listener] = append(m.held, l), l.Addr().String()
 }
 
 func (c *cluster) close() {
 	for _, m := range c.members {
-		if m.cancel != nil {
+		if m.Running() {
 			c.checkErrors(m)
-			close(m.kill)
 		}
 	}
 	for _, m := range c.members {
-		_ = c.wait(m) // it was killed
+		_ = m.End(true) // it is killed
 		if lines := m.logs.with("level=ERROR"); len(lines) > 0 && !c.mayErr {
-			c.t.Errorf("member %d: %s", m.id, lines)
+			c.t.Errorf("member %d: %s", m.ID, lines)
 		}
 		for _, l := range m.held {
 			l.Close()
@@ -172,56 +148,26 @@ func (c *cluster) close() {
 	}
 }
 
-func (c *cluster) properties(m *testMember) string {
-	var listeners, bootstrap []string
-	for _, name := range []string{config.Controller, config.Client, config.Admin, config.Health, config.External} {
-		if address, ok := m.listeners[name]; ok {
-			listeners = append(listeners, name+"://"+address)
-		}
+func (m *testMember) configFile() []byte {
+	lines := []string{fmt.Sprint("observer.only=", m.ID >= 1000), fmt.Sprint("broker.rack=rack-", m.ID), m.extra}
+	if !m.cluster.sockets && !strings.Contains(m.extra, "log.ballast.bytes") {
+		lines = append(lines, "log.ballast.bytes=65536") // the default would take 8 MiB of memory for each member
 	}
-	for _, other := range c.members[:len(c.voters)] {
-		bootstrap = append(bootstrap, other.listeners[config.Controller])
-	}
-	extra := m.extra
-	if !c.sockets && !strings.Contains(extra, "log.ballast.bytes") {
-		extra += "\nlog.ballast.bytes=65536" // the default would take 8 MiB of memory for each member
-	}
-	if c.topic != "" {
-		extra += "\ntopic.name=" + c.topic
-	}
-	if m.bootstrap != nil {
-		bootstrap = m.bootstrap
-	}
-	key, value := "controller.quorum.bootstrap.servers", strings.Join(bootstrap, ",")
-	if c.static {
-		key, bootstrap = "controller.quorum.voters", nil
-		for _, other := range c.members[:len(c.voters)] {
-			bootstrap = append(bootstrap, fmt.Sprintf("%d@%s", other.id, other.listeners[config.Controller]))
-		}
-		value = strings.Join(bootstrap, ",")
-	}
-	return fmt.Sprintf("node.id=%d\nlisteners=%s\n%s=%s\nlog.dirs=%s\nobserver.only=%v\nbroker.rack=rack-%d\n%s\n",
-		m.id, strings.Join(listeners, ","), key, value, m.dir, m.id >= 1000, m.id, extra)
+	return m.ConfigFile(lines...)
 }
 
-func (c *cluster) start(m *testMember) {
-	c.t.Helper()
-	cfg, err := config.Parse("test.properties", []byte(c.properties(m)), config.Host{Hostname: "127.0.0.1"})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	m.cancel, m.kill, m.stopped = cancel, make(chan struct{}), make(chan struct{})
+func (m *testMember) launch(kill <-chan struct{}) func(context.Context) error {
+	c := m.cluster
 	held := m.held
 	m.held = nil
-	m.logs.id = m.id
+	m.logs.id = m.ID
 	dial := m.dial // copied, because a killed member may still dial while the test changes m.dial
 	if dial == nil {
 		dial = c.dial
 	}
 	options := Options{
-		Config: cfg,
-		FS:     m.fs,
+		Config: m.Config(m.configFile()),
+		FS:     m.Disk,
 		Log:    slog.New(slog.NewTextHandler(&m.logs, nil)),
 		Level:  new(slog.LevelVar), // so that ADMIN serves /v1/loglevel
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
@@ -238,7 +184,7 @@ func (c *cluster) start(m *testMember) {
 					return l, nil
 				}
 			}
-			return c.listen(ctx, network, address)
+			return c.net.Listen(ctx, network, address)
 		},
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if m.beforeDialing != nil {
@@ -246,112 +192,39 @@ func (c *cluster) start(m *testMember) {
 			}
 			return dial(ctx, network, address)
 		},
-		AccessFile: m.access,
+		AccessFile: m.AccessFile,
 
-		Kill: m.kill,
+		Kill: kill,
 		Wall: func() time.Time { return time.Now().Add(time.Duration(m.wall.Load())) },
 	}
-	p := newProcess(options)
-	m.process = p
-	go func() {
-		defer close(m.stopped)
-		m.err = p.run(ctx)
-		cancel()
-	}()
-}
-
-// wait waits for a member to exit and returns the error of Run.
-func (c *cluster) wait(m *testMember) error {
-	if m.cancel == nil {
-		return nil
-	}
-	select {
-	case <-m.stopped:
-	case <-time.After(20 * time.Second):
-		c.t.Fatalf("member %d has not ended after 20 s", m.id)
-	}
-	m.cancel = nil
-	return m.err
+	m.process = newProcess(options)
+	return m.process.run
 }
 
 // stop shuts a member down like SIGTERM, and waits for it.
 func (c *cluster) stop(m *testMember) {
 	c.t.Helper()
-	m.cancel()
-	if err := c.wait(m); err != nil {
-		c.t.Fatalf("member %d: graceful stop: %v", m.id, err)
+	running := m.Running()
+	if err := m.End(false); err != nil || !running {
+		c.t.Fatalf("member %d (running: %t): graceful stop: %v", m.ID, running, err)
 	}
 }
 
 // killMember ends a member like SIGKILL.
 func (c *cluster) killMember(m *testMember) {
 	c.t.Helper()
-	close(m.kill)
-	if err := c.wait(m); !errors.Is(err, ErrKilled) {
-		c.t.Fatalf("member %d: kill: %v", m.id, err)
+	if err := m.End(true); !errors.Is(err, ErrKilled) {
+		c.t.Fatalf("member %d: kill: %v", m.ID, err)
 	}
 }
 
-// status asks a member for /v1/status; nil if it does not answer.
-func (c *cluster) status(m *testMember) *status.Member {
-	r, err := c.http.Get("http://" + m.listeners[config.Health] + status.MemberPath)
-	if err != nil {
-		return nil
-	}
-	defer r.Body.Close()
-	var s status.Member
-	if r.StatusCode != http.StatusOK || json.NewDecoder(r.Body).Decode(&s) != nil {
-		return nil
-	}
-	return &s
-}
+func (c *cluster) start(m *testMember)                 { m.Start() }
+func (c *cluster) status(m *testMember) *status.Member { return m.Status() }
+func (c *cluster) leader() *testMember                 { return c.members[slices.Index(c.Members, c.Leader())] }
 
-// leader waits for a leader whose epoch is committed, and for every running member to follow it.
-func (c *cluster) leader() *testMember {
-	c.t.Helper()
-	var leader *testMember
-	c.await("a leader that all follow", func() bool {
-		leader = nil
-		epoch, ready := int32(-1), 0
-		for _, m := range c.members {
-			if m.cancel == nil {
-				continue
-			}
-			s := c.status(m)
-			if s == nil {
-				return false
-			}
-			if s.Role == "Leader" && s.EpochCommitted && s.Epoch > epoch {
-				leader, epoch = m, s.Epoch
-			}
-		}
-		for _, m := range c.members {
-			if m.cancel == nil {
-				continue
-			}
-			if s := c.status(m); s == nil || !s.Ready || s.Epoch != epoch {
-				return false
-			}
-			ready++
-		}
-		return leader != nil && ready > 0
-	})
-	return leader
-}
-
-// await polls until ok, or fails after 20 s.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(min(2*time.Millisecond+time.Since(began)/8, 100*time.Millisecond)) {
-		if time.Since(began) > 20*time.Second {
-			for _, m := range c.members {
-				if s := c.status(m); s != nil {
-					c.t.Logf("member %d: %s epoch %d leader %+v ready %v %s end %d hw %d", m.id, s.Role, s.Epoch, s.Leader, s.Ready, s.Reason, s.LogEndOffset, s.HighWatermark)
-				}
-			}
-			c.t.Fatalf("waited 20 s for %s", what)
-		}
-	}
+	c.Await(what, ok)
 }
 
 func (c *cluster) bootstrap(members ...*testMember) []string {
@@ -360,7 +233,7 @@ func (c *cluster) bootstrap(members ...*testMember) []string {
 	}
 	var all []string
 	for _, m := range members {
-		all = append(all, m.listeners[config.Client])
+		all = append(all, m.Listeners[config.Client])
 	}
 	return all
 }
@@ -449,27 +322,20 @@ func (w *logLines) with(text string) []string {
 	return found
 }
 
-// exposed returns the text of /metrics, or "" if the member does not respond.
-func (c *cluster) exposed(m *testMember) string {
-	r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
-	if err != nil {
-		return ""
+// scrape returns the text of /metrics.
+func (c *cluster) scrape(m *testMember) string {
+	c.t.Helper()
+	code, body := m.Get("/metrics")
+	if code == 0 {
+		c.t.Fatal(body)
 	}
-	defer r.Body.Close()
-	body, _ := io.ReadAll(r.Body)
-	return string(body)
+	return body
 }
 
 // metric reads one sample of /metrics; -1 if it is not there.
 func (c *cluster) metric(m *testMember, sample string) float64 {
 	c.t.Helper()
-	r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer r.Body.Close()
-	body, _ := io.ReadAll(r.Body)
-	for line := range strings.Lines(string(body)) {
+	for line := range strings.Lines(c.scrape(m)) {
 		if rest, ok := strings.CutPrefix(line, sample+" "); ok {
 			v, err := strconv.ParseFloat(strings.TrimSpace(rest), 64)
 			if err != nil {

@@ -44,14 +44,14 @@ func TestLargeFetches(t *testing.T) {
 			alone := w.records(fetchOf(offset, 1<<20))
 			behind := w.records(fetchOf(offset, 1<<20, "another"))
 			if !bytes.Equal(alone, behind) {
-				t.Fatalf("member %d at offset %d: %d bytes, and %d behind another topic", m.id, offset, len(alone), len(behind))
+				t.Fatalf("member %d at offset %d: %d bytes, and %d behind another topic", m.ID, offset, len(alone), len(behind))
 			}
 			if end-offset > 100 && len(alone) < 900_000 {
-				t.Errorf("member %d at offset %d: only %d bytes", m.id, offset, len(alone))
+				t.Errorf("member %d at offset %d: only %d bytes", m.ID, offset, len(alone))
 			}
 			for b, err := range record.All(alone) {
 				if err != nil || b.BaseOffset != offset {
-					t.Fatalf("member %d at offset %d: %+v, %v", m.id, offset, b.Header, err)
+					t.Fatalf("member %d at offset %d: %+v, %v", m.ID, offset, b.Header, err)
 				}
 				if b.BaseOffset < end {
 					got = append(got, b.Raw...)
@@ -129,7 +129,7 @@ func snapshotOf(c *cluster, leader *testMember, size int) (file string, id raft.
 		s := c.status(leader).Snapshot
 		if s != nil {
 			id = raft.OffsetAndEpoch{Offset: s.Offset, Epoch: raft.Epoch(s.Epoch)}
-			file = filepath.Join(leader.dir, topic+"-0", fmt.Sprintf("%020d-%010d.checkpoint", id.Offset, id.Epoch))
+			file = filepath.Join(leader.Dir, topic+"-0", fmt.Sprintf("%020d-%010d.checkpoint", id.Offset, id.Epoch))
 		}
 		return s != nil && s.Bytes > int64(size)*9/10
 	})
@@ -231,7 +231,7 @@ func newWire(t testing.TB, m *testMember) *wireClient { return newWireTo(t, m, c
 
 func newWireTo(t testing.TB, m *testMember, listener string) *wireClient {
 	t.Helper()
-	conn, err := m.cluster.connect(t.Context(), "tcp", m.listeners[listener])
+	conn, err := m.cluster.connect(t.Context(), "tcp", m.Listeners[listener])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestAppendsAreRefusedBelowTheReserve(t *testing.T) {
 		m := c.leader()
 		c.stop(m)
 		disk := newTightDisk(c.disk)
-		m.fs = disk
+		m.Disk = disk
 		c.start(m)
 		c.leader()
 		if p, _ := c.produceRaw(m, build(t, -1, -1, -1, 1), -1); p.ErrorCode != 0 {
@@ -67,8 +67,8 @@ func TestLeaderThatHitsAQuotaHandsOff(t *testing.T) {
 		leader := c.leader()
 		c.stop(leader)
 		var quota, refused atomic.Int64 // quota: 1 while it is exhausted
-		ballast := filepath.Join(leader.dir, topic+"-0", "ballast")
-		leader.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+		ballast := filepath.Join(leader.Dir, topic+"-0", "ballast")
+		leader.Disk = vfs.WithFaults(c.disk, func(call vfs.Call) error {
 			if quota.Load() == 0 {
 				return nil
 			}
@@ -96,7 +96,7 @@ func TestLeaderThatHitsAQuotaHandsOff(t *testing.T) {
 		if n := refused.Load(); n != 1 {
 			t.Errorf("%d writes met the quota, want one, which was then stored", n)
 		}
-		if code, why := c.health(leader, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
+		if code, why := leader.Get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
 			t.Errorf("without free space /readyz answers %d %q, want 503 and the disk", code, why)
 		}
 		c.awaitProgress()
@@ -123,7 +123,7 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 		leader := c.leader()
 		c.stop(leader)
 		disk := newTightDisk(c.disk)
-		leader.fs = disk
+		leader.Disk = disk
 		c.start(leader)
 		c.lead(leader)
 		l := c.load(2)
@@ -140,12 +140,12 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 		within(3*time.Second, "another leader", func() bool { s := c.status(leader); return s != nil && s.Role == "Follower" && s.Disk.Full })
 		notReady := func() {
 			t.Helper()
-			if code, why := c.health(leader, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
+			if code, why := leader.Get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
 				t.Errorf("with %d bytes free /readyz answers %d %q, want 503 and the disk", disk.free.Load(), code, why)
 			}
 		}
 		notReady()
-		if code, why := c.health(leader, "/livez"); code != http.StatusOK {
+		if code, why := leader.Get("/livez"); code != http.StatusOK {
 			t.Errorf("with a full disk /livez answers %d %q: a restart makes no space", code, why)
 		}
 		if c.metric(leader, "quorum_disk_full") != 1 {

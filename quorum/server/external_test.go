@@ -31,7 +31,7 @@ func (c *cluster) outsider(address func(*testMember) string) []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(address(c.members[0]), address(c.members[1])), kgo.Dialer(func(ctx context.Context, network, to string) (net.Conn, error) {
 		for _, m := range c.members {
 			if address(m) == to {
-				return c.dial(ctx, network, m.listeners[config.External])
+				return c.dial(ctx, network, m.Listeners[config.External])
 			}
 		}
 		c.t.Errorf("a client outside was sent to %s", to)
@@ -42,7 +42,7 @@ func (c *cluster) outsider(address func(*testMember) string) []kgo.Opt {
 func TestClientsOutsideFollowTheLeaderByExternalAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withExternal(t, 3, 0)
-		outside := c.outsider(func(m *testMember) string { return m.listeners[config.External] })
+		outside := c.outsider(func(m *testMember) string { return m.Listeners[config.External] })
 		leader := c.leader()
 		client := c.client(append(outside, kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(), kgo.ConsumeTopics(topic))...)
 		c.append(client, keyed("a", "1"))
@@ -63,7 +63,7 @@ func TestExternalAddressesFollowTheirFile(t *testing.T) {
 		const file = "/addresses"
 		c := withExternal(t, 1, 1, "external.addresses.file="+file, "client.read.replicas=observers")
 		leader := c.leader()
-		asker := c.client(kgo.SeedBrokers(leader.listeners[config.External])).SeedBrokers()[0]
+		asker := c.client(kgo.SeedBrokers(leader.Listeners[config.External])).SeedBrokers()[0]
 		write := func(text string) {
 			if err := vfs.WriteFileAtomic(c.disk, file, []byte(text)); err != nil {
 				t.Fatal(err)

@@ -94,7 +94,7 @@ func (c *cluster) awaitProgress() {
 	c.await("appends to go on", func() bool {
 		var high int64
 		for _, m := range c.members {
-			if m.cancel == nil {
+			if !m.Running() {
 				continue
 			}
 			if s := c.status(m); s != nil {
@@ -212,9 +212,9 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 		c.await("the follower to have all", func() bool { return c.status(near).HighWatermark >= 20 })
 		const sample = `quorum_requests_total{listener="CLIENT",request="Fetch"}`
 		before := c.metric(near, sample)
-		c.readAll(20, kgo.Rack(fmt.Sprintf("rack-%d", near.id)))
+		c.readAll(20, kgo.Rack(fmt.Sprintf("rack-%d", near.ID)))
 		if after := c.metric(near, sample); after <= before {
-			t.Errorf("member %d served %v fetches before and %v after a read from its rack", near.id, before, after)
+			t.Errorf("member %d served %v fetches before and %v after a read from its rack", near.ID, before, after)
 		}
 	})
 }

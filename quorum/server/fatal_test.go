@@ -75,12 +75,12 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 							c.killMember(lost)
 						} else {
 							target := c.members[(slices.Index(c.members, lost)+1)%3]
-							c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.id)}}) // waits until a handoff is possible
+							c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.ID)}}) // waits until a handoff is possible
 							left.Store(3)
-							c.post(lost, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+							c.post(lost, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(target.ID)}})
 							c.await("the handoff to be over", func() bool { h := c.status(lost).Handoff; return h != nil && h.Done() })
-							if h := c.status(lost).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) {
-								t.Errorf("the handoff to %d ended as %+v", target.id, h)
+							if h := c.status(lost).Handoff; h.Phase != status.Succeeded || h.To != int32(target.ID) {
+								t.Errorf("the handoff to %d ended as %+v", target.ID, h)
 							}
 						}
 						if p, _ := c.produceRaw(c.leader(), build(t, -1, -1, -1, 1), -1); p.ErrorCode != 0 {
@@ -95,7 +95,7 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 						left.Store(3)
 						m.listenError = fail
 					}
-					m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+					m.Disk = vfs.WithFaults(c.disk, func(call vfs.Call) error {
 						if row.call != "" && call.Op == row.call && strings.HasSuffix(call.Path, row.file) {
 							return fail()
 						}
@@ -129,7 +129,7 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 // expectExit waits for a member to end, with that token.
 func (c *cluster) expectExit(m *testMember, token string) {
 	c.t.Helper()
-	err := c.wait(m)
+	err := m.Wait()
 	if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(token) {
 		c.t.Errorf("ended with %v, want %s", err, token)
 	}
@@ -155,12 +155,12 @@ func TestDiskFaultEndsAnIdleMember(t *testing.T) {
 		m := c.leader()
 		c.killMember(m)
 		disk := &brokenDisk{FS: c.disk}
-		m.fs = disk
+		m.Disk = disk
 		c.start(m)
 		c.leader()
 		disk.now.Store(true)
 		_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
-		err := c.wait(m)
+		err := m.Wait()
 		if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
 			t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
 		}

@@ -14,19 +14,19 @@ func TestADiskThatHasMovedIsNoCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t, 1).quorums[0]
 		for _, m := range s.members {
-			m.start()
+			m.Start()
 			defer m.end(true)
 		}
 		time.Sleep(10 * time.Second)
 		moved := s.leading()
 		moved.other().end(true)
 		moved.end(true)
-		old := &worldMember{ip: moved.ip}
-		moved.ip = netip.AddrFrom4([4]byte{10, 7, 0, 1})
+		old := s.newMember(moved.ID, moved.IP)
+		moved.IP = netip.AddrFrom4([4]byte{10, 7, 0, 1})
 		for _, m := range s.members {
 			s.partition(old, m, false)
 		}
-		moved.start()
+		moved.Start()
 		time.Sleep(8 * time.Second)
 		if ready, why := moved.process.ready(); !ready {
 			t.Errorf("%v is not ready on its new machine: %s\n%s", moved, why, s.log.String())

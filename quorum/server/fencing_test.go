@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -26,19 +27,19 @@ func TestDuplicateNodeIDIsLogged(t *testing.T) {
 					voter = c.members[1]
 				}
 				c.stop(voter)
-				twin := c.newMember(voter.id)
-				twin.dial = c.net.DialFrom(netip.MustParseAddr("127.0.0.2"))
+				twin := c.newMember(voter.ID)
+				twin.dial = c.net.(*memnet.Network).DialFrom(netip.MustParseAddr("127.0.0.2"))
 				if name == "a copy" {
-					c.copyDir(voter.dir, twin.dir)
+					c.copyDir(voter.Dir, twin.Dir)
 				} else {
-					c.formatEmpty(twin)
+					twin.Format(1, nil)
 				}
 				c.start(voter)
 				if name == "a copy" {
 					c.await("the voter to be back", func() bool { s := c.status(voter); return s != nil && s.Ready })
 					c.start(twin)
-					if fatal, ok := errors.AsType[*Fatal](c.wait(twin)); !ok || fatal.Token != raft.FatalReason(storage.DirLocked) || !strings.Contains(fatal.Message, "another node.id") {
-						t.Errorf("the process on the copy ended with %v, want %s and what to do", twin.err, storage.DirLocked)
+					if fatal, ok := errors.AsType[*Fatal](twin.Wait()); !ok || fatal.Token != raft.FatalReason(storage.DirLocked) || !strings.Contains(fatal.Message, "another node.id") {
+						t.Errorf("the process on the copy ended with %v, want %s and what to do", twin.Err, storage.DirLocked)
 					}
 				} else {
 					c.await("the voter to be back", func() bool { s := c.status(voter); return s != nil && s.Ready })

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -22,17 +21,17 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 		c := &cluster{t: t, static: true}
 		c.form(3, 0, "cluster.id="+testCluster)
 		empty := func(m *testMember) {
-			c.removeAll(m.dir)
+			c.removeAll(m.Dir)
 		}
 		leader := c.leader()
 		c.append(c.client(), keyed("a", "1"))
-		unmounted, other := c.members[(leader.id+1)%3], c.members[(leader.id+2)%3]
+		unmounted, other := c.members[(leader.ID+1)%3], c.members[(leader.ID+2)%3]
 
 		c.killMember(unmounted)
 		empty(unmounted)
 		c.start(unmounted)
 		var fatal *Fatal
-		if err := c.wait(unmounted); !errors.As(err, &fatal) || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "mounted") {
+		if err := unmounted.Wait(); !errors.As(err, &fatal) || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "mounted") {
 			t.Fatalf("a voter that the leader knows from another directory ended with %v, want %s and what to look at", err, NotFormatted)
 		}
 
@@ -41,7 +40,7 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 		c.start(other)
 		c.start(unmounted)
 		c.await("it to wait for a leader", func() bool {
-			_, why := c.health(unmounted, "/readyz")
+			_, why := unmounted.Get("/readyz")
 			return strings.Contains(why, "mounted") && strings.Contains(why, "no leader says")
 		})
 		c.start(leader)
@@ -65,7 +64,7 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 	withStaticVoters(t, func(s *worldQuorum) {
 		for _, m := range s.members {
-			m.start()
+			m.Start()
 		}
 		s.await()
 		for _, m := range s.members {
@@ -73,13 +72,13 @@ func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 		}
 		unmounted := s.members[:2]
 		for _, m := range unmounted {
-			m.unmountedDisk, m.disk = m.disk, vfs.NewMem()
-			m.start()
+			m.unmountedDisk, m.Disk = m.Disk, vfs.NewMem()
+			m.Start()
 		}
 		wait := func(want string) {
 			time.Sleep(time.Minute)
 			for _, m := range unmounted {
-				if _, err := storage.ReadMeta(m.disk, "/data"); err == nil {
+				if _, err := storage.ReadMeta(m.Disk, "/data"); err == nil {
 					s.errorf("%v has formatted the empty directory in the place of its volume", m)
 				} else if _, why := m.process.ready(); !strings.Contains(why, want) || !strings.Contains(why, "quorum format") {
 					s.errorf("%v says %q, want %q and the way out", m, why, want)
@@ -87,11 +86,11 @@ func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 			}
 		}
 		wait("no answer from node 2.")
-		s.members[2].start()
+		s.members[2].Start()
 		wait("no leader says")
 		for _, m := range unmounted {
 			m.mount()
-			m.start()
+			m.Start()
 		}
 	})
 }
@@ -103,7 +102,7 @@ func TestNewStaticVotersBeginAtOnceOrOneAfterAnother(t *testing.T) {
 		t.Run(gap.String(), func(t *testing.T) {
 			withStaticVoters(t, func(s *worldQuorum) {
 				for _, m := range s.members {
-					m.start()
+					m.Start()
 					time.Sleep(gap)
 				}
 			})
@@ -114,16 +113,16 @@ func TestNewStaticVotersBeginAtOnceOrOneAfterAnother(t *testing.T) {
 func TestFormatLetsStaticVotersBeginWithoutTheLast(t *testing.T) {
 	withStaticVoters(t, func(s *worldQuorum) {
 		for _, m := range s.members[:2] {
-			m.start()
+			m.Start()
 			time.Sleep(time.Second)
-			if err := storage.Format(m.disk, "/data", storage.FormatOptions{ClusterID: s.cluster, NodeID: raft.NodeID(m.id)}); err != nil {
+			if err := storage.Format(m.Disk, "/data", storage.FormatOptions{ClusterID: s.ClusterID, NodeID: m.ID}); err != nil {
 				s.errorf("format %v while it waits: %v", m, err)
 			}
 		}
 		if time.Sleep(10 * time.Second); s.acks() == 0 {
 			s.errorf("two of three are formatted, and acknowledge nothing")
 		}
-		s.members[2].start()
+		s.members[2].Start()
 	})
 }
 
@@ -132,9 +131,9 @@ func TestFormatLetsStaticVotersBeginWithoutTheLast(t *testing.T) {
 func withStaticVoters(t *testing.T, story func(*worldQuorum)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t, 1).quorums[0]
-		s.static = true
+		s.Static = true
 		for _, m := range s.members {
-			m.disk = vfs.NewMem()
+			m.Disk = vfs.NewMem()
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		var client sync.WaitGroup

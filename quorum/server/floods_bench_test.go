@@ -192,7 +192,7 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 				for _, name := range floodedListeners {
 					turn("alone")
 					beside("elsewhere", ":0")
-					beside("beside", leader.listeners[name])
+					beside("beside", leader.Listeners[name])
 				}
 			}
 			took.report(b)

@@ -50,17 +50,17 @@ func testFlood(t *testing.T, f *flood) {
 	}
 	c, k := newSecureSocketCluster(t, 3, 0)
 	leader := c.leader()
-	follower := c.members[(leader.id+1)%3]
+	follower := c.members[(leader.ID+1)%3]
 	c.killMember(follower)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(f.all.Wait)
 	refusedBefore := c.metric(leader, refusals)
 	before, began, logged := heldBytes(), time.Now(), len(leader.logs.with(""))
 	for _, name := range floodedListeners {
-		f.run(ctx, t, leader.listeners[name], connections, floodRate)
+		f.run(ctx, t, leader.Listeners[name], connections, floodRate)
 	}
 	for _, name := range floodedListeners { // this connection is accepted after all those of the flood
-		conn, err := tls.Dial("tcp", leader.listeners[name], k.tls(identity.Name{Kind: identity.Operator}))
+		conn, err := tls.Dial("tcp", leader.Listeners[name], k.tls(identity.Name{Kind: identity.Operator}))
 		if err != nil {
 			t.Fatalf("%s: %s: %v", f.name, name, err)
 		}
@@ -82,9 +82,9 @@ func testFlood(t *testing.T, f *flood) {
 	refusedBefore = c.metric(leader, refusals)
 	for _, name := range []string{config.Controller, config.Client} {
 		f.all.Go(func() {
-			f.run(flooding, t, leader.listeners[name], 2*floodRate, floodRate)
+			f.run(flooding, t, leader.Listeners[name], 2*floodRate, floodRate)
 			if lasts {
-				f.run(flooding, t, leader.listeners[name], floodSecondsMax*lastingRate, lastingRate)
+				f.run(flooding, t, leader.Listeners[name], floodSecondsMax*lastingRate, lastingRate)
 				stop()
 			}
 		})

@@ -30,15 +30,15 @@ func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 			return a.connect(ctx, network, address)
 		}
 		a.form(3, 0)
-		b := &cluster{t: t, net: a.net}
+		b := &cluster{t: t}
 		b.form(1, 0)
 		b.mayErr = true // the quorum that has committed more logs an error when it refuses the other
 		leader, asked := a.members[1], a.members[2]
 		a.lead(leader)
 		a.await("the other two to know the leader", func() bool { s := a.status(asked); return s.Ready && s.Leader.NodeID == 1 })
-		there.Store(b.leader().listeners[config.Client])
+		there.Store(b.leader().Listeners[config.Client])
 		first := a.producerID(asked)
-		here.Store(leader.listeners[config.Client])
+		here.Store(leader.Listeners[config.Client])
 
 		response, err := a.raw(asked, kmsg.NewPtrInitProducerIDRequest())
 		if err != nil {
@@ -70,13 +70,13 @@ func TestForwardedRequestsAreBounded(t *testing.T) {
 		}
 		c.form(3, 0)
 		leader := c.settled()
-		leaderAddress.Store(leader.listeners[config.Client])
+		leaderAddress.Store(leader.Listeners[config.Client])
 		describe := kmsg.NewPtrDescribeQuorumRequest()
 		describe.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 		var conns []net.Conn
 		for i := range 4 * maxForwards {
 			request := []kmsg.Request{describe, kmsg.NewPtrInitProducerIDRequest()}[i%2]
-			conns = append(conns, c.mustConnect(c.members[(leader.id+1)%3].listeners[config.Client]))
+			conns = append(conns, c.mustConnect(c.members[(leader.ID+1)%3].Listeners[config.Client]))
 			if _, err := conns[i].Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1)); err != nil {
 				t.Fatal(err)
 			}

@@ -28,12 +28,12 @@ func TestGroupsAreRefusedAtOnce(t *testing.T) {
 		c.leader()
 		for _, m := range c.members {
 			began := time.Now()
-			client := c.client(kgo.SeedBrokers(m.listeners[config.Client]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic))
+			client := c.client(kgo.SeedBrokers(m.Listeners[config.Client]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic))
 			if err := client.PollFetches(t.Context()).Err(); !errors.Is(err, kerr.UnsupportedVersion) {
-				t.Errorf("member %d: %v, want UNSUPPORTED_VERSION", m.id, err)
+				t.Errorf("member %d: %v, want UNSUPPORTED_VERSION", m.ID, err)
 			}
 			if took := time.Since(began); took > 5*time.Second {
-				t.Errorf("member %d took %v to say so", m.id, took)
+				t.Errorf("member %d took %v to say so", m.ID, took)
 			}
 			client.Close()
 		}
@@ -118,7 +118,7 @@ func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 		for _, m := range c.members { // tools query every member
 			response, err := c.raw(m, kmsg.NewPtrListGroupsRequest())
 			if listed, ok := response.(*kmsg.ListGroupsResponse); err != nil || !ok || listed.ErrorCode != 0 || (len(listed.Groups) == 1) != (m == c.leader()) {
-				t.Errorf("member %d lists the groups %+v, %v", m.id, response, err)
+				t.Errorf("member %d lists the groups %+v, %v", m.ID, response, err)
 			}
 		}
 		two := c.subscribe("g")
@@ -180,7 +180,7 @@ func (c *cluster) committed(group string) int64 {
 // snapshotWithoutGroups takes a snapshot without group records, as release 0.1.0 does.
 func (c *cluster) snapshotWithoutGroups(m *testMember) {
 	c.t.Helper()
-	d, err := storage.Open(c.disk, m.dir, storage.Options{NodeID: m.id})
+	d, err := storage.Open(c.disk, m.Dir, storage.Options{NodeID: m.ID})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func TestOversizedMembersAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		m := c.leader()
-		k := requester{}.open(c, m.listeners[config.Client])
+		k := requester{}.open(c, m.Listeners[config.Client])
 		for _, size := range []int{5 << 10, 60 << 10} {
 			much := strings.Repeat("x", size)
 			for _, request := range []kmsg.Request{

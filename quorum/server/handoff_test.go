@@ -32,9 +32,9 @@ func (c *cluster) postOnce(m *testMember, request any) (int, []byte, http.Header
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	client := *c.http
+	client := *c.HTTP
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	r, err := client.Post("http://"+m.listeners[config.Admin]+status.HandoffPath, "application/json", bytes.NewReader(body))
+	r, err := client.Post("http://"+m.Listeners[config.Admin]+status.HandoffPath, "application/json", bytes.NewReader(body))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -47,11 +47,11 @@ func (c *cluster) postOnce(m *testMember, request any) (int, []byte, http.Header
 func (c *cluster) lead(m *testMember) {
 	c.t.Helper()
 	if leader := c.leader(); leader != m {
-		h := map[string]any{"target": map[string]any{"nodeID": m.id}, "maxPause": "2s"}
+		h := map[string]any{"target": map[string]any{"nodeID": m.ID}, "maxPause": "2s"}
 		c.await("the lead to be handed over", func() bool { // refused until the leader has heard from the target
 			code, answer, _ := c.post(leader, h)
 			if code != http.StatusAccepted {
-				c.t.Logf("handoff to %d: %d %s", m.id, code, answer)
+				c.t.Logf("handoff to %d: %d %s", m.ID, code, answer)
 			}
 			return code == http.StatusAccepted
 		})
@@ -70,7 +70,7 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 				continue
 			}
 			before := c.status(leader)
-			code, body, _ := c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+			code, body, _ := c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.ID)}})
 			var accepted status.HandoffAccepted
 			if err := json.Unmarshal(body, &accepted); code != http.StatusAccepted || err != nil || accepted.ID == "" {
 				t.Fatalf("handoff %d: %d %s", i, code, body)
@@ -84,13 +84,13 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 				done = s.Handoff
 				return true
 			})
-			if done.Phase != status.Succeeded || done.To != int32(target.id) || done.ToEpoch != before.Epoch+1 {
-				t.Fatalf("handoff %d from epoch %d to node %d ended as %+v", i, before.Epoch, target.id, done)
+			if done.Phase != status.Succeeded || done.To != int32(target.ID) || done.ToEpoch != before.Epoch+1 {
+				t.Fatalf("handoff %d from epoch %d to node %d ended as %+v", i, before.Epoch, target.ID, done)
 			}
 			if gap := done.WriteGap.Std(); gap <= 0 || gap > time.Second || done.MeasuredBy != "old-leader" {
 				t.Errorf("handoff %d: write gap %v measured by %q", i, gap, done.MeasuredBy)
 			}
-			t.Logf("handoff to %d: converge %v, write gap %v", target.id, done.Converge, done.WriteGap)
+			t.Logf("handoff to %d: converge %v, write gap %v", target.ID, done.Converge, done.WriteGap)
 			leader = target
 			c.awaitProgress()
 		}
@@ -111,7 +111,7 @@ func TestHandoffIsRefusedWithAReason(t *testing.T) {
 		}{
 			{"another epoch", status.HandoffRequest{ExpectEpoch: epoch + 1}, http.StatusConflict, "epoch"},
 			{"to an observer", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 1000}}, http.StatusConflict, "1000"},
-			{"to itself", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(leader.id)}}, http.StatusConflict, fmt.Sprint(leader.id)},
+			{"to itself", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(leader.ID)}}, http.StatusConflict, fmt.Sprint(leader.ID)},
 			{"to nobody", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 77}}, http.StatusConflict, "77"},
 			{"a negative id", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: -4}}, http.StatusBadRequest, "-4"},
 			{"a field that is not known", map[string]any{"targt": 1}, http.StatusBadRequest, "targt"},
@@ -136,7 +136,7 @@ func TestHandoffDryRunChangesNothing(t *testing.T) {
 		epoch := c.status(leader).Epoch
 		code, body, _ := c.post(leader, status.HandoffRequest{DryRun: true})
 		var accepted status.HandoffAccepted
-		if err := json.Unmarshal(body, &accepted); err != nil || code != http.StatusOK || !accepted.DryRun || accepted.ID != "" || accepted.Target.NodeID == int32(leader.id) {
+		if err := json.Unmarshal(body, &accepted); err != nil || code != http.StatusOK || !accepted.DryRun || accepted.ID != "" || accepted.Target.NodeID == int32(leader.ID) {
 			t.Fatalf("dry run: %d %s", code, body)
 		}
 		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch || s.Handoff != nil {
@@ -154,9 +154,9 @@ func TestAdminRedirectsToTheLeader(t *testing.T) {
 				continue
 			}
 			code, body, header := c.post(m, status.HandoffRequest{DryRun: true})
-			want := "http://" + leader.listeners[config.Admin] + status.HandoffPath
+			want := "http://" + leader.Listeners[config.Admin] + status.HandoffPath
 			if code != http.StatusTemporaryRedirect || header.Get("Location") != want {
-				t.Errorf("member %d answered %d to %q (%s), want a redirect to %s", m.id, code, header.Get("Location"), body, want)
+				t.Errorf("member %d answered %d to %q (%s), want a redirect to %s", m.ID, code, header.Get("Location"), body, want)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ func testIdleMembers(t *testing.T) {
 		}
 		running := 0
 		for _, m := range c.members {
-			if m.cancel != nil {
+			if m.Running() {
 				running++
 			}
 		}
@@ -39,7 +39,7 @@ func testIdleMembers(t *testing.T) {
 			t.Errorf("%s: %d members took %v of processor time in %v, want %v at most", what, running, used, watched, most)
 		}
 		for _, m := range c.members {
-			if m.cancel != nil {
+			if m.Running() {
 				c.await("an idle ratio of 0.95", func() bool { return c.metric(m, "kafka_server_raft_metrics_poll_idle_ratio_avg") > 0.95 })
 			}
 		}

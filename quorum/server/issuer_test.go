@@ -55,9 +55,9 @@ func (k *issuer) member(id raft.NodeID) identity.Name {
 // write creates or replaces a member's access files, access.properties last.
 func (k *issuer) write(m *testMember) {
 	k.t.Helper()
-	owner, _ := k.signed(k.member(m.id))
-	dir := filepath.Join(m.cluster.root, "access", fmt.Sprint(m.id))
-	m.access = filepath.Join(dir, "access.properties")
+	owner, _ := k.signed(k.member(m.ID))
+	dir := filepath.Join(m.cluster.root, "access", fmt.Sprint(m.ID))
+	m.AccessFile = filepath.Join(dir, "access.properties")
 	for _, f := range []struct {
 		name string
 		text []byte
@@ -139,7 +139,7 @@ func (k *issuer) reload(c *cluster, members ...*testMember) {
 	before := map[*testMember]int{}
 	for _, m := range members {
 		before[m] = taken(m)
-		if err := vfs.WriteFileAtomic(c.disk, m.access, k.access.Render()); err != nil {
+		if err := vfs.WriteFileAtomic(c.disk, m.AccessFile, k.access.Render()); err != nil {
 			k.t.Fatal(err)
 		}
 	}

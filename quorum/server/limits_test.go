@@ -59,7 +59,7 @@ func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	m := c.members[0]
 	c.leader()
 	disk := &stuckDisk{FS: vfs.OS, release: make(chan struct{})}
-	m.fs = disk
+	m.Disk = disk
 	c.killMember(m)
 	c.start(m)
 	c.leader()
@@ -76,7 +76,7 @@ func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	request.SetVersion(9)
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("flood")).AppendRequest(nil, request, 1)
 
-	conn, err := c.connect(t.Context(), "tcp", m.listeners[config.Client])
+	conn, err := c.connect(t.Context(), "tcp", m.Listeners[config.Client])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestLargeFramesAreRefusedOnController(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		c.leader()
 		for name, want := range map[string]error{config.Controller: io.EOF, config.Client: os.ErrDeadlineExceeded} {
-			conn, err := c.connect(t.Context(), "tcp", c.members[0].listeners[name])
+			conn, err := c.connect(t.Context(), "tcp", c.members[0].Listeners[name])
 			if err != nil {
 				t.Fatal(err)
 			}

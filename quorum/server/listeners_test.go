@@ -20,13 +20,13 @@ func TestMemberListensBeforeItDials(t *testing.T) {
 		held := make(chan struct{})
 		var listening, early atomic.Int32
 		m.beforeListening = func(address string) {
-			if address == m.listeners[config.Controller] {
+			if address == m.Listeners[config.Controller] {
 				<-held
 			}
 			listening.Add(1)
 		}
 		m.beforeDialing = func(string) {
-			if int(listening.Load()) < len(m.listeners) {
+			if int(listening.Load()) < len(m.Listeners) {
 				early.Add(1)
 			}
 		}
@@ -38,7 +38,7 @@ func TestMemberListensBeforeItDials(t *testing.T) {
 				t.Fatalf("%d connections were made, status is served %v, before its listener was there", early.Load(), c.status(m) != nil)
 			}
 		}
-		before := c.status(c.members[(int(m.id)+1)%3])
+		before := c.status(c.members[(int(m.ID)+1)%3])
 		close(held)
 		if after := c.status(c.leader()); early.Load() > 0 || after.Epoch != before.Epoch {
 			t.Errorf("%d connections were made before its listeners were there; epoch %d, %d before", early.Load(), after.Epoch, before.Epoch)

@@ -17,9 +17,9 @@ func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 		m := c.members[0]
 		var voters []string
 		for _, m := range c.members {
-			voters = append(voters, m.listeners[config.Controller])
+			voters = append(voters, m.Listeners[config.Controller])
 		}
-		own, other := c.voters[0].Key.String(), c.voters[2].Key.String()
+		own, other := c.Voters[0].Key.String(), c.Voters[2].Key.String()
 		const message = "Bootstrap servers differ from the voters"
 		if said := m.logs.with(message); len(said) > 0 {
 			t.Errorf("with the voters themselves: %q", said)
@@ -35,7 +35,7 @@ func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 			{append(voters[:3:3], "127.0.0.1:1", "nowhere.invalid:9093"), []string{"unlisted=[]", "strangers=\"[127.0.0.1:1 nowhere.invalid:9093]\""}},
 		} {
 			c.stop(m)
-			m.bootstrap = list.servers
+			m.Bootstrap = list.servers
 			before := len(m.logs.with(message))
 			c.start(m)
 			c.leader()
@@ -77,7 +77,7 @@ func TestResigningLeaderLogsSilentVoters(t *testing.T) {
 		for i, m := range c.members[:3] {
 			if m != leader {
 				c.killMember(m)
-				silent = append(silent, c.voters[i].Key.String())
+				silent = append(silent, c.Voters[i].Key.String())
 			}
 		}
 		c.await("the leader to give up", func() bool { s := c.status(leader); return s != nil && s.Role != "Leader" })

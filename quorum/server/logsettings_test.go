@@ -14,7 +14,7 @@ import (
 
 // files lists the names in a member's log directory with the given suffix.
 func (m *testMember) files(ending string) (names []string) {
-	entries, _ := m.cluster.disk.List(filepath.Join(m.dir, topic+"-0"))
+	entries, _ := m.cluster.disk.List(filepath.Join(m.Dir, topic+"-0"))
 	for _, name := range entries {
 		if strings.HasSuffix(name, ending) {
 			names = append(names, name)
@@ -44,7 +44,7 @@ func TestSegmentsRollByTheConfiguredAge(t *testing.T) {
 		segments := m.files(".log")
 		for _, name := range segments {
 			for _, ending := range []string{".index", ".timeindex"} {
-				index := filepath.Join(m.dir, topic+"-0", strings.TrimSuffix(name, ".log")+ending)
+				index := filepath.Join(m.Dir, topic+"-0", strings.TrimSuffix(name, ".log")+ending)
 				c.writeFile(index, []byte("no index"))
 			}
 		}

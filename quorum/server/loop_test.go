@@ -47,7 +47,7 @@ func TestLateTicksAreCounted(t *testing.T) {
 		m := c.leader()
 		c.stop(m)
 		var slow atomic.Bool
-		m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+		m.Disk = vfs.WithFaults(c.disk, func(call vfs.Call) error {
 			if slow.Load() && call.Op == vfs.OpWrite && strings.HasSuffix(call.Path, ".log") {
 				time.Sleep(beatEvery + 2*lateAfter) // longer than any deadline of the loop
 			}

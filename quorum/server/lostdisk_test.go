@@ -30,7 +30,7 @@ func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
 		}
 		before := c.status(wiped)
 		c.killMember(wiped)
-		c.removeAll(wiped.dir)
+		c.removeAll(wiped.Dir)
 		c.start(wiped)
 		c.leader()
 		after := c.status(wiped)
@@ -38,7 +38,7 @@ func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
 			t.Errorf("came back as voter=%v with directory %s (before %s), cluster %s", after.IsVoter, after.DirectoryID, before.DirectoryID, after.ClusterID)
 		}
 		view := c.status(leader)
-		if len(view.Voters) != 3 || len(view.Observers) != 1 || view.Observers[0].NodeID != int32(wiped.id) {
+		if len(view.Voters) != 3 || len(view.Observers) != 1 || view.Observers[0].NodeID != int32(wiped.ID) {
 			t.Errorf("the leader sees voters %+v and observers %+v", view.Voters, view.Observers)
 		}
 		c.append(client, keyed("k", "after"))
@@ -70,8 +70,8 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 		survivor, lost := c.members[0], c.members[1:]
 		for _, m := range lost {
 			c.killMember(m)
-			c.copyDir(m.dir, m.dir+"-lost")
-			c.removeAll(m.dir)
+			c.copyDir(m.Dir, m.Dir+"-lost")
+			c.removeAll(m.Dir)
 		}
 		mu.Lock()
 		clear(dialled)
@@ -82,7 +82,7 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 		alone := func() bool {
 			mu.Lock()
 			defer mu.Unlock()
-			return !slices.ContainsFunc(lost, func(m *testMember) bool { return dialled[m.listeners[config.Controller]] < 2 })
+			return !slices.ContainsFunc(lost, func(m *testMember) bool { return dialled[m.Listeners[config.Controller]] < 2 })
 		}
 		c.await("the survivor to ask in vain, and to stand for nothing", func() bool {
 			if !alone() {
@@ -100,7 +100,7 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 			for _, m := range c.members {
 				s := c.status(m)
 				if s == nil || s.Role == "Leader" || s.Role == "Candidate" || m != survivor && (s.IsVoter || s.LogEndOffset > 0) {
-					t.Fatalf("member %d after a majority has lost its disks: %+v", m.id, s)
+					t.Fatalf("member %d after a majority has lost its disks: %+v", m.ID, s)
 				}
 			}
 		}
@@ -109,7 +109,7 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 		}
 		found := lost[0]
 		c.killMember(found)
-		found.dir += "-lost"
+		found.Dir += "-lost"
 		c.start(found)
 		c.leader()
 		if got := c.readAll(1); string(got[0].Value) != "v" {
@@ -140,7 +140,7 @@ func TestOldDirectoryOfARemovedVoter(t *testing.T) {
 			return s != nil && s.Role == "Follower" && !s.IsVoter && voterIDs(s) == "0 1 2" && s.HighWatermark >= before.HighWatermark
 		})
 		if after := c.status(leader); after.Role != "Leader" || after.Epoch != before.Epoch || voterIDs(after) != "0 1 2" {
-			t.Errorf("node %d is %s of epoch %d with voters %s, was Leader of %d", leader.id, after.Role, after.Epoch, voterIDs(after), before.Epoch)
+			t.Errorf("node %d is %s of epoch %d with voters %s, was Leader of %d", leader.ID, after.Role, after.Epoch, voterIDs(after), before.Epoch)
 		}
 		if view := c.status(leader); len(view.Observers) != 1 || view.Observers[0].NodeID != 3 {
 			t.Errorf("the leader sees observers %+v", view.Observers)
@@ -153,14 +153,14 @@ func TestEmptyDirectoryIsNotFormattedWithoutClusterID(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		m := c.leader()
 		c.stop(m)
-		c.removeAll(m.dir)
+		c.removeAll(m.Dir)
 		c.start(m)
-		err := c.wait(m)
+		err := m.Wait()
 		fatal, ok := errors.AsType[*Fatal](err)
 		if !ok || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "quorum format") {
 			t.Errorf("ended with %v, want NOT_FORMATTED and the way out", err)
 		}
-		if _, err := storage.ReadMeta(c.disk, m.dir); err == nil {
+		if _, err := storage.ReadMeta(c.disk, m.Dir); err == nil {
 			t.Error("the directory is formatted now")
 		}
 	})

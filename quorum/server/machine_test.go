@@ -13,7 +13,6 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
@@ -22,11 +21,12 @@ import (
 
 func (c *cluster) openMachine() {
 	c.t.Helper()
+	c.net = memnet.For(c.t)
 	if c.dial == nil {
 		c.dial = c.connect
 	}
 	// No idle connections: they would outlive the test.
-	c.http = &http.Client{Transport: &http.Transport{DialContext: c.connect, DisableKeepAlives: true}, Timeout: 5 * time.Second}
+	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: c.connect, DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	if c.sockets {
 		c.disk, c.root = vfs.OS, c.t.TempDir()
 		return
@@ -35,17 +35,10 @@ func (c *cluster) openMachine() {
 		c.t.Fatal("a cluster in memory needs virtual time: wrap the test in synctest.Test, or use newSocketCluster")
 	}
 	c.disk, c.root = vfs.NewMem(), "/data"
-	if c.net == nil {
-		c.net = memnet.New(time.Millisecond)
-	}
-	c.t.Cleanup(func() { time.Sleep(time.Minute) }) // the clock stops when the test ends, and closed clients may still wait for a timer
 }
 
 // connect dials on the cluster's network.
 func (c *cluster) connect(ctx context.Context, network, address string) (net.Conn, error) {
-	if c.sockets {
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}
 	return c.net.Dial(ctx, network, address)
 }
 
@@ -60,16 +53,9 @@ func (c *cluster) mustConnect(address string) net.Conn {
 	return conn
 }
 
-func (c *cluster) listen(ctx context.Context, network, address string) (net.Listener, error) {
-	if c.sockets {
-		return testport.Listen(ctx, network, address)
-	}
-	return c.net.Listen(ctx, network, address)
-}
-
 func (c *cluster) mustListen(address string) net.Listener {
 	c.t.Helper()
-	l, err := c.listen(c.t.Context(), "tcp", address)
+	l, err := c.net.Listen(c.t.Context(), "tcp", address)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -1,14 +1,11 @@
 package server
 
 import (
-	"io"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
-
-	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
 var (
@@ -24,28 +21,22 @@ func TestMetricsUseThePrometheusFormat(t *testing.T) {
 		leader := c.leader()
 		c.append(c.client(), keyed("k", "v"))
 		for _, m := range c.members {
-			r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
-			if err != nil {
-				t.Fatal(err)
-			}
-			body, _ := io.ReadAll(r.Body)
-			r.Body.Close()
 			families, family := map[string]bool{}, ""
-			for line := range strings.Lines(string(body)) {
+			for line := range strings.Lines(c.scrape(m)) {
 				line = strings.TrimSuffix(line, "\n")
 				if strings.HasPrefix(line, "# HELP ") {
 					continue
 				}
 				if head := typeLine.FindStringSubmatch(line); head != nil {
 					if family = head[1]; families[family] {
-						t.Errorf("member %d: family %s appears twice", m.id, family)
+						t.Errorf("member %d: family %s appears twice", m.ID, family)
 					}
 					families[family] = true
 					continue
 				}
 				sample := sampleLine.FindStringSubmatch(line)
 				if sample == nil || !strings.HasPrefix(sample[1], family) {
-					t.Errorf("member %d: line %q in family %s", m.id, line, family)
+					t.Errorf("member %d: line %q in family %s", m.ID, line, family)
 				}
 			}
 			want := []string{
@@ -55,12 +46,12 @@ func TestMetricsUseThePrometheusFormat(t *testing.T) {
 			}
 			for _, name := range want {
 				if !families["kafka_server_raft_metrics_"+name] {
-					t.Errorf("member %d: Kafka's metric %s is missing", m.id, name)
+					t.Errorf("member %d: Kafka's metric %s is missing", m.ID, name)
 				}
 			}
 			for _, name := range []string{"kafka_server_raft_metrics_number_of_observers", "kafka_server_raft_metrics_uncommitted_voter_change", "quorum_voter_change_pending", "quorum_replica_lag_offsets"} {
 				if families[name] != (m == leader) {
-					t.Errorf("member %d, leader is %d: metric %s is there %v", m.id, leader.id, name, families[name])
+					t.Errorf("member %d, leader is %d: metric %s is there %v", m.ID, leader.ID, name, families[name])
 				}
 			}
 		}
@@ -98,13 +89,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		c.leader()
 		c.rewrite(0) // they have a snapshot
 		for _, m := range c.members {
-			r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
-			if err != nil {
-				t.Fatal(err)
-			}
-			body, _ := io.ReadAll(r.Body)
-			r.Body.Close()
-			for line := range strings.Lines(string(body)) {
+			for line := range strings.Lines(c.scrape(m)) {
 				if head := typeLine.FindStringSubmatch(strings.TrimSpace(line)); head != nil && !listsMetric(string(text), head[1], head[2]) {
 					t.Errorf("docs/metrics.md does not have %s, a %s", head[1], head[2])
 				}

@@ -39,7 +39,7 @@ func testFlappingObservers(t *testing.T) {
 		flapping.Go(func() {
 			for life := byte(1); life <= lives; life++ {
 				key := raft.ReplicaKey{ID: raft.NodeID(1000 + i), DirectoryID: raft.UUID{life, byte(i)}}
-				if err := observe(ctx, m.listeners[config.Controller], key, before, 2*time.Second); err != nil {
+				if err := observe(ctx, m.Listeners[config.Controller], key, before, 2*time.Second); err != nil {
 					t.Errorf("observer %d, life %d: %v", i, life, err)
 					return
 				}

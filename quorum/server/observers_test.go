@@ -38,7 +38,7 @@ func TestObserversAreBounded(t *testing.T) {
 		c.await("one of the two observers to be ready, and the other to be refused", func() bool {
 			ready := 0
 			for _, m := range c.members[1:] {
-				if code, _ := c.health(m, "/readyz"); code == http.StatusOK {
+				if code, _ := m.Get("/readyz"); code == http.StatusOK {
 					ready++
 				}
 			}

@@ -21,7 +21,7 @@ func TestThePageOfOneMemberShowsAll(t *testing.T) {
 		observer := c.members[3]
 		get := func(path string) (code int, header http.Header, body []byte) {
 			t.Helper()
-			r, err := c.http.Get("http://" + observer.listeners[config.Health] + path)
+			r, err := c.HTTP.Get("http://" + observer.Listeners[config.Health] + path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,8 +46,8 @@ func TestThePageOfOneMemberShowsAll(t *testing.T) {
 			if err := json.Unmarshal(body, &m); err != nil {
 				t.Fatal(err)
 			}
-			if m.NodeID != int32(observer.id) {
-				t.Errorf("node %d was asked, and %d answers", observer.id, m.NodeID)
+			if m.NodeID != int32(observer.ID) {
+				t.Errorf("node %d was asked, and %d answers", observer.ID, m.NodeID)
 			}
 			all := map[int32]status.Answer{}
 			for _, a := range m.Members {
@@ -64,20 +64,20 @@ func TestThePageOfOneMemberShowsAll(t *testing.T) {
 				t.Errorf("node %d: %+v", id, a)
 			}
 		}
-		if s := all[int32(leader.id)].Status; s == nil || s.Role != "Leader" || len(s.Observers) != 1 {
+		if s := all[int32(leader.ID)].Status; s == nil || s.Role != "Leader" || len(s.Observers) != 1 {
 			t.Errorf("the leader says %+v", s)
 		}
 
 		c.killMember(leader)
-		c.await("an answer that names the dead member", func() bool { return members()[int32(leader.id)].Error != "" })
+		c.await("an answer that names the dead member", func() bool { return members()[int32(leader.ID)].Error != "" })
 		next := c.leader()
 		c.await("the election among the events", func() bool {
-			s := members()[int32(next.id)].Status
+			s := members()[int32(next.ID)].Status
 			if s == nil || len(s.Recent) == 0 {
 				return false
 			}
 			e := s.Recent[len(s.Recent)-1]
-			return e.Kind == status.LeaderElected && e.NodeID == int32(next.id) && e.Epoch == s.Epoch && !e.At.IsZero()
+			return e.Kind == status.LeaderElected && e.NodeID == int32(next.ID) && e.Epoch == s.Epoch && !e.At.IsZero()
 		})
 	})
 }

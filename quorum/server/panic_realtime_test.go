@@ -37,7 +37,7 @@ func TestRealTimeQuorumSurvivesAPanic(t *testing.T) {
 			c.killMember(m)
 			c.leader() // so that m comes back as a follower
 			path := filepath.Join(t.TempDir(), "properties")
-			if err := os.WriteFile(path, []byte(c.properties(m)), 0o600); err != nil {
+			if err := os.WriteFile(path, m.configFile(), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
@@ -59,7 +59,7 @@ func TestRealTimeQuorumSurvivesAPanic(t *testing.T) {
 			}
 			before := c.status(m)
 			if before.Role != role {
-				t.Fatalf("node %d is %s of epoch %d, want %s", m.id, before.Role, before.Epoch, role)
+				t.Fatalf("node %d is %s of epoch %d, want %s", m.ID, before.Role, before.Epoch, role)
 			}
 			if err := os.WriteFile(path+".panic", nil, 0o600); err != nil {
 				t.Fatal(err)

@@ -46,7 +46,7 @@ func panics(t *testing.T, where string) {
 	c := newSocketCluster(t, 1, 0)
 	m := c.leader()
 	c.killMember(m)
-	m.fs = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
+	m.Disk = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
 		if armed.Load() && strings.HasSuffix(call.Path, name) && (op == "write") == (call.Op == vfs.OpWrite) && (op == "sync") == (call.Op == vfs.OpSync) {
 			panic("the disk of a test")
 		}

@@ -1,27 +1,14 @@
 package server
 
 import (
-	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
-
-// health asks a path of the HEALTH listener.
-func (c *cluster) health(m *testMember, path string) (int, string) {
-	r, err := c.http.Get("http://" + m.listeners[config.Health] + path)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer r.Body.Close()
-	body, _ := io.ReadAll(r.Body)
-	return r.StatusCode, strings.TrimSpace(string(body))
-}
 
 // A member without a quorum is not ready, but it is alive: a restart would not help.
 func TestLivenessDoesNotNeedAQuorum(t *testing.T) {
@@ -32,18 +19,18 @@ func TestLivenessDoesNotNeedAQuorum(t *testing.T) {
 		for _, m := range c.members[1:] {
 			c.killMember(m)
 		}
-		c.await("the member to notice", func() bool { code, _ := c.health(alone, "/readyz"); return code == http.StatusServiceUnavailable })
-		if code, why := c.health(alone, "/readyz"); code != http.StatusServiceUnavailable || why == "" || why == "ok" {
+		c.await("the member to notice", func() bool { code, _ := alone.Get("/readyz"); return code == http.StatusServiceUnavailable })
+		if code, why := alone.Get("/readyz"); code != http.StatusServiceUnavailable || why == "" || why == "ok" {
 			t.Errorf("/readyz answers %d %q, want 503 and a reason", code, why)
 		}
-		if code, why := c.health(alone, "/livez"); code != http.StatusOK {
+		if code, why := alone.Get("/livez"); code != http.StatusOK {
 			t.Errorf("/livez answers %d %q, want 200", code, why)
 		}
 		for _, m := range c.members[1:] {
 			c.start(m)
 		}
 		c.leader()
-		if code, why := c.health(alone, "/readyz"); code != http.StatusOK {
+		if code, why := alone.Get("/readyz"); code != http.StatusOK {
 			t.Errorf("/readyz answers %d %q with the others back", code, why)
 		}
 	})
@@ -55,16 +42,16 @@ func TestMemberWaitsForTheLockOfItsDirectory(t *testing.T) {
 	c := newSocketCluster(t, 1, 0)
 	m := c.leader()
 	c.stop(m)
-	lock, err := vfs.OS.Lock(m.dir + "/.lock")
+	lock, err := vfs.OS.Lock(m.Dir + "/.lock")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.start(m)
-	c.await("the health listener", func() bool { code, _ := c.health(m, "/livez"); return code == http.StatusOK })
-	if code, why := c.health(m, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "directory") {
+	c.await("the health listener", func() bool { code, _ := m.Get("/livez"); return code == http.StatusOK })
+	if code, why := m.Get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "directory") {
 		t.Errorf("/readyz answers %d %q while the directory is locked", code, why)
 	}
-	if code, _ := c.health(m, "/v1/status"); code != http.StatusServiceUnavailable {
+	if code, _ := m.Get("/v1/status"); code != http.StatusServiceUnavailable {
 		t.Errorf("/v1/status answers %d while the directory is locked, want 503", code)
 	}
 	if err := lock.Close(); err != nil {
@@ -79,13 +66,13 @@ func TestMemberCanBeStoppedWhileItWaitsForItsDirectory(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		m := c.leader()
 		c.stop(m)
-		lock, err := c.disk.Lock(m.dir + "/.lock")
+		lock, err := c.disk.Lock(m.Dir + "/.lock")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer lock.Close()
 		c.start(m)
-		c.await("the health listener", func() bool { code, _ := c.health(m, "/livez"); return code == http.StatusOK })
+		c.await("the health listener", func() bool { code, _ := m.Get("/livez"); return code == http.StatusOK })
 		began := time.Now()
 		c.stop(m)
 		if took := time.Since(began); took > 5*time.Second {

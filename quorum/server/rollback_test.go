@@ -11,12 +11,12 @@ import (
 func TestLeaderReportsItsOwnDiskRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		for seed := uint64(2); w.quorums[0].static; seed++ {
+		for seed := uint64(2); w.quorums[0].Static; seed++ {
 			w = newWorld(t, seed)
 		}
 		s := w.quorums[0]
 		for _, m := range s.members {
-			m.start()
+			m.Start()
 			defer m.end(true)
 		}
 		time.Sleep(10 * time.Second)
@@ -26,14 +26,14 @@ func TestLeaderReportsItsOwnDiskRollback(t *testing.T) {
 		}
 		first.end(false)
 		time.Sleep(5 * time.Second)
-		first.start()
+		first.Start()
 		time.Sleep(5 * time.Second)
 
 		m := s.leading()
 		m.end(true)
 		time.Sleep(5 * time.Second)
-		m.disk = backups[m].disk
-		m.start()
+		m.Disk = backups[m].Disk
+		m.Start()
 		time.Sleep(10 * time.Second)
 		said := strings.Count(w.log.String(), "came back with less than it had written as the leader")
 		if counted := m.process.metrics.Rollbacks.Load(); said != 1 || counted != 1 {

@@ -69,7 +69,7 @@ func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 		m := c.leader()
 		salts := map[string]string{}
 		for _, user := range []string{"append", "append", "nobody", "nobody", "somebody"} {
-			to := requester{name: user, tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
+			to := requester{name: user, tls: k.tls(identity.Name{})}.open(c, m.Listeners[config.Client])
 			to.send(sampleRequest(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
 			first, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
 			first.SASLAuthBytes = []byte("n,,n=" + user + ",r=abc")
@@ -90,7 +90,7 @@ func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 func TestOldClientsLogIn(t *testing.T) {
 	c, k := newSecureSocketCluster(t, 1, 0)
 	m := c.leader()
-	old := requester{name: "an old client", tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
+	old := requester{name: "an old client", tls: k.tls(identity.Name{})}.open(c, m.Listeners[config.Client])
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Mechanism = identity.Mechanism
 	_, _ = old.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, handshake, 1)) // version 0
@@ -139,7 +139,7 @@ func TestALoginEndsWithItsPassword(t *testing.T) {
 				err := c.client(c.withTLS(thief.tls), login("read", "read")).Ping(t.Context())
 				return c.status(m).Access.Generation != before && (err == nil) == (test.want == answered)
 			})
-			if got := thief.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != test.want {
+			if got := thief.ask(c, open, m.Listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != test.want {
 				t.Errorf("a connection with %s was %s, want %s", test.what, got, test.want)
 			}
 		}
@@ -150,7 +150,7 @@ func TestALoginEndsWithItsPassword(t *testing.T) {
 // response.
 func beginLogin(c *cluster, k *issuer, user, password string) (conn *kafkaConn, finish func() error) {
 	c.t.Helper()
-	conn = requester{tls: k.tls(identity.Name{})}.open(c, c.leader().listeners[config.Client])
+	conn = requester{tls: k.tls(identity.Name{})}.open(c, c.leader().Listeners[config.Client])
 	conn.send(sampleRequest(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
 	authenticate := func(token []byte) *kmsg.SASLAuthenticateResponse {
 		response := kmsg.NewPtrSASLAuthenticateResponse()

@@ -51,7 +51,7 @@ func (c *cluster) rewrite(beyond int64) map[string]string {
 		}
 		c.append(client, records...)
 		for _, m := range c.members {
-			if m.cancel == nil {
+			if !m.Running() {
 				continue
 			}
 			if s := c.status(m); s == nil || s.LogStartOffset <= beyond {
@@ -74,7 +74,7 @@ func (c *cluster) topicEnd(m *testMember) int64 {
 func (c *cluster) state(m *testMember) map[string]string {
 	c.t.Helper()
 	end := c.topicEnd(m)
-	client := c.client(kgo.SeedBrokers(c.bootstrap(m)...), kgo.Rack(fmt.Sprintf("rack-%d", m.id)),
+	client := c.client(kgo.SeedBrokers(c.bootstrap(m)...), kgo.Rack(fmt.Sprintf("rack-%d", m.ID)),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}), kgo.KeepControlRecords())
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -99,7 +99,7 @@ func (c *cluster) state(m *testMember) map[string]string {
 
 func (c *cluster) caughtUp(m *testMember) {
 	c.t.Helper()
-	c.await(fmt.Sprintf("member %d to catch up", m.id), func() bool {
+	c.await(fmt.Sprintf("member %d to catch up", m.ID), func() bool {
 		s, l := c.status(m), c.status(c.leader())
 		return s != nil && l != nil && s.Ready && s.HighWatermark == l.HighWatermark
 	})
@@ -110,7 +110,7 @@ func TestSnapshotMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		c := &cluster{t: t, prepare: func(m *testMember) {
-			m.fs = vfs.WithFaults(m.fs, func(call vfs.Call) error {
+			m.Disk = vfs.WithFaults(m.Disk, func(call vfs.Call) error {
 				if call.Op == vfs.OpSync && strings.Contains(call.Path, ".checkpoint") {
 					time.Sleep(time.Millisecond) // in a bubble, work alone takes no time
 				}
@@ -125,7 +125,7 @@ func TestSnapshotMetrics(t *testing.T) {
 		want := c.rewrite(0)
 		c.await("no more snapshots to be due", func() bool { return c.metric(m, "quorum_snapshot_uncovered_bytes") < 500_000 })
 		s := c.status(m).Snapshot
-		file, err := c.disk.Stat(filepath.Join(m.dir, topic+"-0", fmt.Sprintf("%020d-%010d.checkpoint", s.Offset, s.Epoch)))
+		file, err := c.disk.Stat(filepath.Join(m.Dir, topic+"-0", fmt.Sprintf("%020d-%010d.checkpoint", s.Offset, s.Epoch)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,19 +164,19 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 		c.killMember(away)
 		want := c.rewrite(c.status(leader).LogEndOffset + 100)
 
-		if err := storage.Format(c.disk, observer.dir+"-new", storage.FormatOptions{ClusterID: testCluster, NodeID: observer.id, KRaftVersion: 1}); err != nil {
+		if err := storage.Format(c.disk, observer.Dir+"-new", storage.FormatOptions{ClusterID: testCluster, NodeID: observer.ID, KRaftVersion: 1}); err != nil {
 			t.Fatal(err)
 		}
-		observer.dir += "-new"
+		observer.Dir += "-new"
 		for _, m := range []*testMember{observer, away} {
 			c.start(m)
 			c.caughtUp(m)
 			s := c.status(m)
 			if s.Snapshot == nil || s.LogStartOffset == 0 || s.LogStartOffset > s.Snapshot.Offset || s.Snapshot.Bytes == 0 {
-				t.Errorf("member %d: log starts at %d, snapshot %+v", m.id, s.LogStartOffset, s.Snapshot)
+				t.Errorf("member %d: log starts at %d, snapshot %+v", m.ID, s.LogStartOffset, s.Snapshot)
 			}
 			if got := c.state(m); !maps.Equal(got, want) {
-				t.Errorf("member %d: %d keys, want %d, or other values", m.id, len(got), len(want))
+				t.Errorf("member %d: %d keys, want %d, or other values", m.ID, len(got), len(want))
 			}
 			if n := c.metric(leader, `quorum_requests_total{listener="CONTROLLER",request="FetchSnapshot"}`); n < 5 {
 				t.Errorf("the leader was asked for %v chunks", n)
@@ -197,7 +197,7 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 		c.caughtUp(observer)
 		for _, m := range []*testMember{observer, away, leader} {
 			if got := c.state(m); !maps.Equal(got, want) {
-				t.Errorf("member %d: %d keys, want %d, or other values", m.id, len(got), len(want))
+				t.Errorf("member %d: %d keys, want %d, or other values", m.ID, len(got), len(want))
 			}
 		}
 	})
@@ -421,7 +421,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 				return s != nil && s.Download != nil && s.Download.Position >= size*i/kills
 			})
 			c.killMember(observer)
-			if held := c.bytesIn(observer.dir); held > size+64<<10 {
+			if held := c.bytesIn(observer.Dir); held > size+64<<10 {
 				t.Fatalf("after kill %d the directory holds %d bytes, the snapshot has %d", i, held, size)
 			}
 		}
@@ -431,7 +431,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 		if got := c.state(observer); !maps.Equal(got, want) {
 			t.Errorf("%d keys, want %d, or other values", len(got), len(want))
 		}
-		if held := c.bytesIn(observer.dir); held > 2*size+1<<20 {
+		if held := c.bytesIn(observer.Dir); held > 2*size+1<<20 {
 			t.Errorf("at the end the directory holds %d bytes, the snapshot has %d", held, size)
 		}
 	})
@@ -470,7 +470,7 @@ func TestReadThatASnapshotOvertakesIsRepeated(t *testing.T) {
 		var slow atomic.Bool
 		resume := make(chan struct{})
 		c := &cluster{t: t, prepare: func(m *testMember) {
-			m.fs = vfs.WithFaults(m.fs, func(call vfs.Call) error {
+			m.Disk = vfs.WithFaults(m.Disk, func(call vfs.Call) error {
 				if call.Op == vfs.OpRead && slow.CompareAndSwap(true, false) {
 					<-resume
 				}

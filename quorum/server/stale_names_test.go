@@ -24,12 +24,12 @@ func (c *cluster) named() {
 	for _, m := range c.members {
 		var advertised []string
 		for _, name := range []string{config.Controller, config.Client, config.Admin, config.Health} {
-			address := m.listeners[name]
+			address := m.Listeners[name]
 			if name == config.Controller {
 				_, port, _ := net.SplitHostPort(address)
-				address = fmt.Sprintf("member-%d:%s", m.id, port)
+				address = fmt.Sprintf("member-%d:%s", m.ID, port)
 				for _, o := range c.members {
-					o.bootstrap = append(o.bootstrap, address)
+					o.Bootstrap = append(o.Bootstrap, address)
 				}
 			}
 			advertised = append(advertised, name+"://"+address)
@@ -98,18 +98,18 @@ func TestHandoffPastStaleNames(t *testing.T) {
 		c.awaitProgress()
 		before := c.status(leader)
 		began := time.Now()
-		c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+		c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.ID)}})
 		c.await("the handoff to be over", func() bool {
 			s := c.status(leader)
 			return s != nil && s.Handoff != nil && s.Handoff.FromEpoch == before.Epoch && s.Handoff.Done()
 		})
 		took := time.Since(began)
-		if h := c.status(leader).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) || h.ToEpoch != before.Epoch+1 {
+		if h := c.status(leader).Handoff; h.Phase != status.Succeeded || h.To != int32(target.ID) || h.ToEpoch != before.Epoch+1 {
 			t.Errorf("the handoff ended as %+v", h)
 		}
 		c.await("all to follow", func() bool {
 			for _, m := range c.members {
-				if s := c.status(m); s == nil || s.Leader == nil || s.Leader.NodeID != int32(target.id) || !s.Ready {
+				if s := c.status(m); s == nil || s.Leader == nil || s.Leader.NodeID != int32(target.ID) || !s.Ready {
 					return false
 				}
 			}
@@ -126,7 +126,7 @@ func TestNoHandoffToAnUnreachableVoter(t *testing.T) {
 		c := &cluster{t: t}
 		var deaf *testMember
 		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			if shut.Load() && address == deaf.listeners[config.Controller] {
+			if shut.Load() && address == deaf.Listeners[config.Controller] {
 				return nil, &net.OpError{Op: "dial", Net: network, Err: errors.Join(syscall.ECONNREFUSED)}
 			}
 			return c.connect(ctx, network, address)
@@ -143,7 +143,7 @@ func TestNoHandoffToAnUnreachableVoter(t *testing.T) {
 		c.start(deaf)
 		c.await("it to be ready", func() bool { s := c.status(deaf); return s != nil && s.Ready })
 		epoch := c.status(leader).Epoch
-		c.post(leader, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deaf.id)}})
+		c.post(leader, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deaf.ID)}})
 		c.await("the handoff to be over", func() bool {
 			s := c.status(leader)
 			return s.Handoff != nil && s.Handoff.FromEpoch == epoch && s.Handoff.Done()

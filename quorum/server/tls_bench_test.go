@@ -88,10 +88,10 @@ func (s compared) handoffs() func() time.Duration {
 		var accepted *status.HandoffAccepted
 		s.await("a handoff to begin", func() bool {
 			var err error
-			accepted, err = admin.Handoff(s.t.Context(), leader.listeners[config.Admin], status.HandoffRequest{}, true)
+			accepted, err = admin.Handoff(s.t.Context(), leader.Listeners[config.Admin], status.HandoffRequest{}, true)
 			return err == nil
 		})
-		done, err := admin.AwaitHandoff(s.t.Context(), accepted, []string{leader.listeners[config.Health]}, func(status.Handoff) {})
+		done, err := admin.AwaitHandoff(s.t.Context(), accepted, []string{leader.Listeners[config.Health]}, func(status.Handoff) {})
 		if err != nil || done.Phase != status.Succeeded {
 			s.t.Fatalf("handoff: %+v, %v", done, err)
 		}
@@ -103,7 +103,7 @@ func (s compared) handoffs() func() time.Duration {
 // both ends present a certificate.
 func (s compared) connections() func() time.Duration {
 	const each = 20 // the kernel counts in ticks
-	address := s.leader().listeners[config.Controller]
+	address := s.leader().Listeners[config.Controller]
 	used := func() time.Duration {
 		var u syscall.Rusage
 		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)

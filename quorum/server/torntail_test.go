@@ -19,13 +19,13 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader := c.leader()
-		follower := c.members[(int(leader.id)+1)%3]
+		follower := c.members[(int(leader.ID)+1)%3]
 		client := c.client()
 		for i := range 10 {
 			c.append(client, keyed("k", fmt.Sprint(i)))
 		}
 		c.killMember(follower)
-		segment := filepath.Join(follower.dir, topic+"-0", "00000000000000000000.log")
+		segment := filepath.Join(follower.Dir, topic+"-0", "00000000000000000000.log")
 		raw := c.readFile(segment)
 		// A partial copy of the last batch stands for the interrupted write.
 		var last int
@@ -35,7 +35,7 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 			}
 			last = len(raw) - b.Size
 		}
-		found, err := inspect.Verify(c.disk, follower.dir, nil)
+		found, err := inspect.Verify(c.disk, follower.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 				c.stop(m)
 			}
 		}
-		want := c.readFile(filepath.Join(leader.dir, topic+"-0", "00000000000000000000.log"))
+		want := c.readFile(filepath.Join(leader.Dir, topic+"-0", "00000000000000000000.log"))
 		if got, err := vfs.ReadFile(c.disk, segment); err != nil || !strings.HasPrefix(string(want), string(got)) || !strings.HasPrefix(string(got), string(raw)) {
 			t.Errorf("the follower has %d bytes of log, the leader %d, and they differ: %v", len(got), len(want), err)
 		}

@@ -17,7 +17,7 @@ func TestTraceShowsASlowDisk(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		for _, m := range c.members {
 			c.stop(m)
-			m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+			m.Disk = vfs.WithFaults(c.disk, func(call vfs.Call) error {
 				if call.Op == vfs.OpSync && strings.HasSuffix(call.Path, ".log") {
 					time.Sleep(fsync.Std())
 				}
@@ -27,7 +27,7 @@ func TestTraceShowsASlowDisk(t *testing.T) {
 		}
 		leader, r := c.leader(), keyed("k", "v")
 		c.append(c.client(), r)
-		got, err := c.admin().Trace(t.Context(), leader.listeners[config.Health])
+		got, err := c.admin().Trace(t.Context(), leader.Listeners[config.Health])
 		if err != nil || len(got.Appends) != 1 {
 			t.Fatalf("got %+v, %v; want one append", got, err)
 		}

@@ -26,7 +26,7 @@ func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
 		old := &hungHost{cluster: c}
 		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			switch {
-			case address != c.members[0].listeners[config.Controller]:
+			case address != c.members[0].Listeners[config.Controller]:
 			case moved.Load():
 				asked.Add(1)
 			default:
@@ -78,7 +78,7 @@ type hungHost struct {
 }
 
 func (h *hungHost) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	l, err := h.cluster.listen(ctx, "tcp", "127.0.0.1:0")
+	l, err := h.cluster.net.Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (h *hungHost) close() {
 // PR-24: a voter that accepts connections and reads nothing does not slow down the others.
 func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		memory := memnet.New(time.Millisecond)
+		memory := memnet.For(t).(*memnet.Network)
 		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -161,7 +161,7 @@ func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 			}
 		})
 		var silent atomic.Pointer[string] // address
-		c := &cluster{t: t, net: memory, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		c := &cluster{t: t, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if s := silent.Load(); s != nil && *s == address {
 				address = hole.Addr().String()
 			}
@@ -184,7 +184,7 @@ func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 		if m == leader {
 			m = c.members[1]
 		}
-		silent.Store(new(m.listeners[config.Controller]))
+		silent.Store(new(m.Listeners[config.Controller]))
 		c.killMember(m)
 		l := c.load(2)
 		c.awaitProgress()
@@ -227,12 +227,12 @@ func TestQuorumFormsWhenDNSComesLate(t *testing.T) {
 			already := asked.Load()
 			c.await("members to go on asking", func() bool { return asked.Load() > already+40 })
 			for _, m := range c.members {
-				if code, why := c.health(m, "/readyz"); code != http.StatusServiceUnavailable {
-					t.Errorf("member %d: /readyz answers %d %q without names, want 503", m.id, code, why)
+				if code, why := m.Get("/readyz"); code != http.StatusServiceUnavailable {
+					t.Errorf("member %d: /readyz answers %d %q without names, want 503", m.ID, code, why)
 				}
 				select {
-				case <-m.stopped:
-					t.Fatalf("member %d ended: %v", m.id, m.err)
+				case <-m.Exited:
+					t.Fatalf("member %d ended: %v", m.ID, m.Err)
 				default:
 				}
 			}
@@ -243,7 +243,7 @@ func TestQuorumFormsWhenDNSComesLate(t *testing.T) {
 		c.leader()
 		c.await("every member to be ready", func() bool {
 			for _, m := range c.members {
-				if code, _ := c.health(m, "/readyz"); code != http.StatusOK {
+				if code, _ := m.Get("/readyz"); code != http.StatusOK {
 					return false
 				}
 			}

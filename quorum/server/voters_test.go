@@ -30,7 +30,7 @@ import (
 func (c *cluster) join(id raft.NodeID, extra ...string) *testMember {
 	c.t.Helper()
 	m := c.newMember(id, extra...)
-	c.formatEmpty(m)
+	m.Format(1, nil)
 	c.start(m)
 	return m
 }
@@ -41,27 +41,20 @@ func (c *cluster) newMember(id raft.NodeID, extra ...string) *testMember {
 	return c.addMember(id, append(extra, c.members[0].extra))
 }
 
-func (c *cluster) formatEmpty(m *testMember) {
-	c.t.Helper()
-	if err := storage.Format(c.disk, m.dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.id, KRaftVersion: 1}); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 // loseDisk kills a member and starts it again on an empty disk.
 func (c *cluster) loseDisk(m *testMember) {
 	c.t.Helper()
 	c.killMember(m)
-	c.removeAll(m.dir)
-	c.formatEmpty(m)
+	c.removeAll(m.Dir)
+	m.Format(1, nil)
 	c.start(m)
 }
 
 func (c *cluster) controllers() []string {
 	var all []string
 	for _, m := range c.members {
-		if m.cancel != nil {
-			all = append(all, m.listeners[config.Controller])
+		if m.Running() {
+			all = append(all, m.Listeners[config.Controller])
 		}
 	}
 	return all
@@ -82,27 +75,27 @@ func (c *cluster) removeVoter(v client.Voter) (*client.Changed, error) {
 // add makes a voter of a member and waits until every running member knows.
 func (c *cluster) add(m *testMember, want string) {
 	c.t.Helper()
-	did, err := c.addVoter(client.Voter{NodeID: int32(m.id)})
+	did, err := c.addVoter(client.Voter{NodeID: int32(m.ID)})
 	c.changed(did, err, "add", m, want)
 }
 
 func (c *cluster) remove(m *testMember, want string) {
 	c.t.Helper()
-	did, err := c.removeVoter(client.Voter{NodeID: int32(m.id)})
+	did, err := c.removeVoter(client.Voter{NodeID: int32(m.ID)})
 	c.changed(did, err, "remove", m, want)
 }
 
 func (c *cluster) changed(did *client.Changed, err error, what string, m *testMember, want string) {
 	c.t.Helper()
 	if err != nil || !did.Changed {
-		c.t.Fatalf("%s voter %d: %+v, %v", what, m.id, did, err)
+		c.t.Fatalf("%s voter %d: %+v, %v", what, m.ID, did, err)
 	}
 	c.await("all to have voters "+want, func() bool {
 		for _, m := range c.members {
-			if m.cancel == nil {
+			if !m.Running() {
 				continue
 			}
-			if s := c.status(m); s == nil || voterIDs(s) != want || !s.VotersCommitted || s.IsVoter != strings.Contains(want, fmt.Sprint(m.id)) {
+			if s := c.status(m); s == nil || voterIDs(s) != want || !s.VotersCommitted || s.IsVoter != strings.Contains(want, fmt.Sprint(m.ID)) {
 				return false
 			}
 		}
@@ -174,7 +167,7 @@ func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 		without := func(m *testMember) string {
 			var stay []string
 			for _, id := range ids {
-				if id != fmt.Sprint(m.id) {
+				if id != fmt.Sprint(m.ID) {
 					stay = append(stay, id)
 				}
 			}
@@ -185,7 +178,7 @@ func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 		c.awaitProgress()
 		next := c.leader()
 		if next == leader {
-			t.Fatalf("node %d still leads", leader.id)
+			t.Fatalf("node %d still leads", leader.ID)
 		}
 		if s := c.status(next); s.Epoch > before.Epoch+2 {
 			t.Errorf("epoch %d, was %d: want one election, or two", s.Epoch, before.Epoch)
@@ -203,8 +196,8 @@ func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 		}
 		c.stop(leader)
 		c.awaitProgress()
-		if s := c.status(c.leader()); s.NodeID != int32(next.id) {
-			t.Errorf("node %d leads after the removal of a follower, node %d did before", s.NodeID, next.id)
+		if s := c.status(c.leader()); s.NodeID != int32(next.ID) {
+			t.Errorf("node %d leads after the removal of a follower, node %d did before", s.NodeID, next.ID)
 		}
 		gap := l.end()
 		t.Logf("longest gap %v", gap)
@@ -229,12 +222,12 @@ func TestEveryVoterLosesItsDisk(t *testing.T) {
 				s := c.status(m)
 				return s != nil && s.Ready && s.DirectoryID != old && !s.IsVoter
 			})
-			_, err := c.addVoter(client.Voter{NodeID: int32(m.id)})
-			if wayOut := fmt.Sprintf("quorum voter remove --node-id %d --directory-id %s", m.id, old); err == nil || !strings.Contains(err.Error(), wayOut) {
+			_, err := c.addVoter(client.Voter{NodeID: int32(m.ID)})
+			if wayOut := fmt.Sprintf("quorum voter remove --node-id %d --directory-id %s", m.ID, old); err == nil || !strings.Contains(err.Error(), wayOut) {
 				t.Fatalf("add while the old entry is there: %v, want an error with %q", err, wayOut)
 			}
 			directory, _ := raft.ParseUUID(old)
-			if _, err := c.removeVoter(client.Voter{NodeID: int32(m.id), DirectoryID: directory}); err != nil {
+			if _, err := c.removeVoter(client.Voter{NodeID: int32(m.ID), DirectoryID: directory}); err != nil {
 				t.Fatal(err)
 			}
 			c.add(m, "0 1 2")
@@ -276,8 +269,8 @@ func TestAutoJoin(t *testing.T) {
 		}
 		sets := c.voterSets(before.LogEndOffset, c.status(c.leader()).HighWatermark)
 		for i, set := range sets { // the earlier sets only add listeners
-			if _, in := set.ByID(m.id); in != (i < len(sets)-1) {
-				t.Errorf("voter sets in the log since just before the removal: %v, want the last to be the one without node %d", sets, m.id)
+			if _, in := set.ByID(m.ID); in != (i < len(sets)-1) {
+				t.Errorf("voter sets in the log since just before the removal: %v, want the last to be the one without node %d", sets, m.ID)
 			}
 		}
 		if len(sets) == 0 {
@@ -326,7 +319,7 @@ func (c *cluster) settled() *testMember {
 	var leader *testMember
 	c.await("the listeners of all voters to be in all logs", func() bool {
 		leader = c.leader()
-		segment := c.readFile(filepath.Join(leader.dir, topic+"-0", "00000000000000000000.log"))
+		segment := c.readFile(filepath.Join(leader.Dir, topic+"-0", "00000000000000000000.log"))
 		var sets []raft.VoterSet
 		var end int64
 		for b, err := range record.All(segment) {
@@ -336,9 +329,9 @@ func (c *cluster) settled() *testMember {
 			end, sets = b.NextOffset(), append(sets, c.setsIn(b)...)
 		}
 		return !slices.ContainsFunc(sets[len(sets)-1], func(v raft.Voter) bool {
-			m := c.members[slices.IndexFunc(c.members, func(m *testMember) bool { return m.id == v.Key.ID })]
+			m := c.members[slices.IndexFunc(c.members, func(m *testMember) bool { return m.ID == v.Key.ID })]
 			s := c.status(m)
-			return len(v.Endpoints) != len(m.listeners) || s == nil || s.HighWatermark != end
+			return len(v.Endpoints) != len(m.Listeners) || s == nil || s.HighWatermark != end
 		})
 	})
 	return leader
@@ -385,7 +378,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return raft.ReplicaKey{ID: m.id, DirectoryID: directory}
+			return raft.ReplicaKey{ID: m.ID, DirectoryID: directory}
 		}
 		// An observer that fetches from the beginning is 10,000 records behind.
 		newWire(t, leader).ask(produceOf(batchOf(t, 10_000, 1)))
@@ -403,7 +396,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 		add := func(key raft.ReplicaKey, listener string) kmsg.Request {
 			r := kmsg.NewPtrAddRaftVoterRequest()
 			r.ClusterID, r.VoterID, r.VoterDirectoryID = new(testCluster), int32(key.ID), key.DirectoryID
-			host, port, _ := config.ParseHostPort(joining.listeners[config.Controller])
+			host, port, _ := config.ParseHostPort(joining.Listeners[config.Controller])
 			r.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: listener, Host: host, Port: port}}
 			return r
 		}
@@ -425,7 +418,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 			{"remove with another directory", c, leader, remove(another(key(c, follower))), kerr.VoterNotFound, "is a voter with directory id"},
 			{"add a voter's id with another directory", c, leader, add(another(key(c, follower)), config.Controller), kerr.DuplicateVoter, "remove that one before"},
 			{"add without the voters' listener", c, leader, add(key(c, joining), "ANOTHER"), kerr.InvalidRequest, "no endpoint for listener CONTROLLER"},
-			{"add, to a follower", c, follower, add(key(c, joining), config.Controller), kerr.NotLeaderForPartition, fmt.Sprintf("ask node %d", leader.id)},
+			{"add, to a follower", c, follower, add(key(c, joining), config.Controller), kerr.NotLeaderForPartition, fmt.Sprintf("ask node %d", leader.ID)},
 			{"add one that is far behind", c, leader, add(behind, config.Controller), kerr.RequestTimedOut, " offsets behind"},
 		} {
 			before := test.c.status(test.to)
@@ -512,11 +505,11 @@ func TestKRaftVersionUpgrade(t *testing.T) {
 func TestInitialVotersThatDiffer(t *testing.T) {
 	standalone := func(c *cluster, m *testMember) {
 		t.Helper()
-		c.removeAll(m.dir)
-		v, _ := c.voters.ByID(m.id)
+		c.removeAll(m.Dir)
+		v, _ := c.Voters.ByID(m.ID)
 		set, err := raft.NewVoterSet(v)
 		if err == nil {
-			err = storage.Format(c.disk, m.dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.id, KRaftVersion: 1, InitialVoters: set})
+			err = storage.Format(c.disk, m.Dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.ID, KRaftVersion: 1, InitialVoters: set})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -528,9 +521,9 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 			c := newCluster(t, 3, 0)
 			for i, m := range c.members { // reset them to their freshly formatted state
 				c.killMember(m)
-				c.removeAll(m.dir)
+				c.removeAll(m.Dir)
 				if i > 0 {
-					if err := storage.Format(c.disk, m.dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.id, KRaftVersion: 1, InitialVoters: c.voters}); err != nil {
+					if err := storage.Format(c.disk, m.Dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.ID, KRaftVersion: 1, InitialVoters: c.Voters}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -542,7 +535,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 				c.start(m)
 			}
 			if leader := c.leader(); leader != c.members[0] {
-				t.Errorf("node %d leads", leader.id)
+				t.Errorf("node %d leads", leader.ID)
 			}
 			for _, m := range c.members[1:] {
 				c.await("all to know the only voter", func() bool { s := c.status(m); return !s.IsVoter && voterIDs(s) == "0" })
@@ -573,7 +566,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 				const foreign = "Refused a member of another quorum"
 				return len(odd.logs.with("Refused a member that wrongly claims to lead"))+len(odd.logs.with(foreign))+len(leader.logs.with(foreign)) > 0
 			})
-			if s := c.status(odd); s.Epoch != epoch || voterIDs(s) != fmt.Sprint(odd.id) {
+			if s := c.status(odd); s.Epoch != epoch || voterIDs(s) != fmt.Sprint(odd.ID) {
 				t.Errorf("it leads epoch %d with voters %s", s.Epoch, voterIDs(s))
 			}
 			if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch || voterIDs(s) != "0 1 2" {
@@ -602,7 +595,7 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		if len(before.Features) == 0 || before.Features[0] != status.FeatureVoters {
 			t.Errorf("features %q: an operator would not dare to ask", before.Features)
 		}
-		host, port, err := net.SplitHostPort(four.listeners[config.Controller])
+		host, port, err := net.SplitHostPort(four.Listeners[config.Controller])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -616,7 +609,7 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 			ExpectEpoch: before.Epoch, ExpectVotersOffset: before.VotersOffset,
 		}
 		ask := func(m *testMember, r status.VotersRequest) error {
-			return c.admin().ChangeVoters(t.Context(), m.listeners[config.Admin], r)
+			return c.admin().ChangeVoters(t.Context(), m.Listeners[config.Admin], r)
 		}
 		refused := func(m *testMember, r status.VotersRequest, code, says string) {
 			t.Helper()

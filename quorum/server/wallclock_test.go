@@ -26,7 +26,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 		sane := func(m *testMember, what string, seconds float64) {
 			t.Helper()
 			if seconds != -1 && (seconds < 0 || seconds > 3600) { // -1: not known
-				t.Errorf("member %d, wall clocks off by %v and %v: %s is %v s", m.id, time.Duration(leader.wall.Load()), time.Duration(follower.wall.Load()), what, seconds)
+				t.Errorf("member %d, wall clocks off by %v and %v: %s is %v s", m.ID, time.Duration(leader.wall.Load()), time.Duration(follower.wall.Load()), what, seconds)
 			}
 		}
 		for _, jump := range []time.Duration{time.Hour, -time.Hour, 10 * 365 * 24 * time.Hour, 0} {
@@ -35,7 +35,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 				c.append(producer, keyed("k", "v"))
 				for _, m := range c.members {
 					ages := 0
-					_, metrics := c.health(m, "/metrics")
+					_, metrics := m.Get("/metrics")
 					for line := range strings.Lines(metrics) {
 						name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 						if family, _, _ := strings.Cut(name, "{"); strings.HasSuffix(family, "_seconds") || strings.HasSuffix(family, "_lag_offsets") {
@@ -48,7 +48,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 						}
 					}
 					if ages == 0 {
-						t.Fatalf("member %d has no metric of an age", m.id)
+						t.Fatalf("member %d has no metric of an age", m.ID)
 					}
 					s := c.status(m)
 					sane(m, "leaderContactMs", max(float64(s.LeaderContactMs)/1000, -1))
@@ -60,7 +60,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 						}
 					}
 				}
-				q, err := c.admin().DescribeQuorum(t.Context(), []string{leader.listeners[config.Controller]})
+				q, err := c.admin().DescribeQuorum(t.Context(), []string{leader.Listeners[config.Controller]})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -27,37 +27,40 @@ func (s *worldQuorum) leading() *worldMember {
 }
 
 // other is another member.
-func (m *worldMember) other() *worldMember { return m.members[(m.id+1+m.rng.IntN(2))%3] }
+func (m *worldMember) other() *worldMember { return m.members[(int(m.ID)+1+m.rng.IntN(2))%3] }
 
 // partition cuts the network between two machines.
 func (w *world) partition(a, b *worldMember, reset bool) {
-	w.net.Cut(a.ip, b.ip, reset)
-	w.net.Cut(b.ip, a.ip, reset)
+	w.net.Cut(a.IP, b.IP, reset)
+	w.net.Cut(b.IP, a.IP, reset)
 }
 
 // duplicate is a new machine with the member's node id. It advertises a name of its own, or the member's.
-func (m *worldMember) duplicate(disk *vfs.Mem) *worldMember {
+func (m *worldMember) duplicate(disk vfs.FS) *worldMember {
 	m.duplicates++
-	c := &worldMember{worldQuorum: m.worldQuorum, id: m.id, ip: netip.AddrFrom4([4]byte{10, 8, 0, m.duplicates}), disk: disk, label: fmt.Sprintf(" (double %d)", m.duplicates)}
-	c.advertised = pick(m.world, []string{c.ip.String(), c.ip.String(), ""})
+	c := m.newMember(m.ID, netip.AddrFrom4([4]byte{10, 8, 0, m.duplicates}))
+	c.Disk, c.label = disk, fmt.Sprintf(" (double %d)", m.duplicates)
+	c.advertised = pick(m.world, []string{c.IP.String(), c.IP.String(), ""})
 	return c
 }
 
-func (m *worldMember) copied() *worldMember { return m.duplicate(m.disk.CrashClone(m.rng, 1)) }
+func (m *worldMember) copied() *worldMember {
+	return m.duplicate(m.Disk.(*vfs.Mem).CrashClone(m.rng, 1))
+}
 
 // runCopies starts members on clones of disks that are in use. Each must exit with DIR_LOCKED.
 func (s *worldQuorum) runCopies(copies ...*worldMember) {
 	for _, c := range copies {
 		s.logf("%v starts on a copy, and says that it is %q", c, c.advertised)
-		c.start()
+		c.Start()
 	}
 	for _, c := range copies {
 		select {
-		case why := <-c.ended:
+		case <-c.Exited:
+			why := c.Wait()
 			if fatal, ok := errors.AsType[*Fatal](why); !ok || fatal.Token != raft.FatalReason(storage.DirLocked) {
 				s.errorf("the copy %v ended: %v", c, why)
 			}
-			c.stop()
 		case <-time.After(20 * time.Second):
 			s.errorf("the copy %v runs beside its original", c)
 			c.end(true)
@@ -79,7 +82,7 @@ func (s *worldQuorum) copyDuringRestart() {
 			s.partition(back, o, false)
 		}
 	}
-	back.start()
+	back.Start()
 	s.runCopies(c)
 }
 
@@ -92,8 +95,8 @@ func (s *worldQuorum) copyOutOfSight() {
 	for _, o := range s.members {
 		if s.partition(c, o, false); o != m {
 			time.AfterFunc(late, func() {
-				s.net.Heal(c.ip, o.ip)
-				s.net.Heal(o.ip, c.ip)
+				s.net.Heal(c.IP, o.IP)
+				s.net.Heal(o.IP, c.IP)
 			})
 		}
 	}
@@ -110,11 +113,11 @@ func (s *worldQuorum) copyAll() {
 func (s *worldQuorum) useNodeID() {
 	m := pick(s.world, s.members)
 	c := m.duplicate(vfs.NewMem())
-	if c.unmountedDisk = m.disk; !s.static {
-		c.settings = "controller.quorum.auto.join.enable=true\ncluster.id=" + s.cluster
+	if c.unmountedDisk = m.Disk; !s.Static {
+		c.settings = "controller.quorum.auto.join.enable=true\ncluster.id=" + s.ClusterID
 	}
 	s.logf("%v starts on an empty disk, and says that it is %q", c, c.advertised)
-	c.start()
+	c.Start()
 	time.Sleep(6 * time.Second)
 	if !m.process.view.Load().IsVoter {
 		s.errorf("%v runs, and has lost its place to a process with its node id", m)
@@ -134,10 +137,10 @@ func (s *worldQuorum) strayToNeighbours() {
 		}
 	}
 	if s.rng.IntN(4) > 0 {
-		neighbours.members[m.id].end(false)
+		neighbours.members[m.ID].end(false)
 	}
-	m.servers = []string{neighbours.members[m.id].other().at(peersPort)}
-	m.start()
+	m.Bootstrap = []string{neighbours.members[m.ID].other().at(peersPort)}
+	m.Start()
 	time.Sleep(8 * time.Second)
 	s.heal()
 	neighbours.await()
@@ -153,14 +156,14 @@ func (s *worldQuorum) campaignAtNeighbours() {
 	for _, o := range s.members {
 		if o != m {
 			s.partition(m, o, true)
-			s.net.Redirect(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.id].ip, peersPort))
+			s.net.Redirect(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.ID].IP, peersPort))
 		}
 	}
-	m.start()
+	m.Start()
 	for range 3 {
 		leader := neighbours.leading()
 		leader.end(false)
-		leader.start()
+		leader.Start()
 		time.Sleep(3 * time.Second)
 	}
 	if now := m.process.view.Load().Election.Epoch; now != epoch {

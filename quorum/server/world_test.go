@@ -20,8 +20,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/rig"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -87,9 +87,8 @@ type world struct {
 // worldQuorum is one of the quorums.
 type worldQuorum struct {
 	*world
+	*rig.Quorum
 	name    string
-	cluster string
-	static  bool // controller.quorum.voters and kraft.version 0
 	members []*worldMember
 	mu      sync.Mutex
 	acked   []acknowledged
@@ -105,20 +104,14 @@ type acknowledged struct {
 // worldMember is a member, over its restarts.
 type worldMember struct {
 	*worldQuorum
-	id            int
-	ip            netip.Addr
-	advertised    string   // the host that it advertises; empty: its own
-	settings      string   // more lines of its configuration
-	servers       []string // its bootstrap servers; nil: all members
+	*rig.Member
+	advertised    string // the host that it advertises; empty: its own
+	settings      string // more lines of its configuration
 	starts        int
-	label         string // distinguishes a duplicate from the member
-	disk          *vfs.Mem
-	unmountedDisk *vfs.Mem  // its disk, while the volume is not mounted; else nil
+	label         string    // distinguishes a duplicate from the member
+	unmountedDisk vfs.FS    // its disk, while the volume is not mounted; else nil
 	isolatedSince time.Time // since when it has reached no other member of its quorum; zero if it reaches one
 	process       *process  // nil: it is down
-	stop          context.CancelFunc
-	kill          chan struct{}
-	ended         chan error
 }
 
 // lines is a log that several may write to.
@@ -153,32 +146,30 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, rng: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
 	oneID := w.rng.IntN(2) == 0
 	for i, name := range []string{"red", "blue"} {
-		s := &worldQuorum{world: w, name: name, cluster: testCluster, static: w.rng.IntN(3) == 0, ids: map[int64]bool{}}
+		s := &worldQuorum{world: w, name: name, ids: map[int64]bool{}}
+		s.Quorum = &rig.Quorum{T: t, ClusterID: testCluster, Static: w.rng.IntN(3) == 0, Timeout: time.Minute}
 		if i > 0 && !oneID {
-			s.cluster = "T3RoZXJDbHVzdGVySWRYWA"
+			s.ClusterID = "T3RoZXJDbHVzdGVySWRYWA"
 		}
 		w.quorums = append(w.quorums, s)
-		var voters []raft.Voter
-		for id := range 3 {
-			m := &worldMember{worldQuorum: s, id: id, ip: netip.AddrFrom4([4]byte{10, byte(i), 0, byte(id + 1)}), disk: vfs.NewMem()}
+		for id := range raft.NodeID(3) {
+			m := s.newMember(id, netip.AddrFrom4([4]byte{10, byte(i), 0, byte(id + 1)}))
 			s.members = append(s.members, m)
-			w.net.SetName(m.host(), m.ip)
-			voters = append(voters, raft.Voter{
-				Key: raft.ReplicaKey{ID: raft.NodeID(id), DirectoryID: raft.UUID{0: 0x10, 1: byte(i), 15: byte(id)}}, KRaft: kraftVersions,
-				Endpoints: []raft.Endpoint{{Name: config.Controller, Host: m.host(), Port: peersPort}},
-			})
+			s.Members = append(s.Members, m.Member)
+			w.net.SetName(m.Host, m.IP)
 		}
-		for _, m := range s.members {
-			o := storage.FormatOptions{ClusterID: s.cluster, NodeID: raft.NodeID(m.id), KRaftVersion: 1, InitialVoters: voters}
-			if s.static {
-				continue // static voters format themselves
-			}
-			if err := storage.Format(m.disk, "/data", o); err != nil {
-				t.Fatal(err)
-			}
+		s.SetVoters(3, byte(i))
+		if !s.Static { // static voters format themselves
+			s.Format()
 		}
 	}
 	return w
+}
+
+func (s *worldQuorum) newMember(id raft.NodeID, ip netip.Addr) *worldMember {
+	m := &worldMember{worldQuorum: s, Member: s.NewMember(id, fmt.Sprintf("%s-%d", s.name, id))}
+	m.IP, m.Launch = ip, m.launch
+	return m
 }
 
 const (
@@ -186,51 +177,36 @@ const (
 	clientsPort = 9092
 )
 
-func (m *worldMember) String() string { return fmt.Sprintf("%s %d%s", m.name, m.id, m.label) }
-func (m *worldMember) host() string   { return fmt.Sprintf("%s-%d", m.name, m.id) }
+func (m *worldMember) String() string { return fmt.Sprintf("%s %d%s", m.name, m.ID, m.label) }
 
 // at is an address of the member's, as others dial it.
-func (m *worldMember) at(port int) string { return fmt.Sprintf("%s:%d", m.host(), port) }
+func (m *worldMember) at(port int) string { return fmt.Sprintf("%s:%d", m.Host, port) }
 
-func (m *worldMember) start() {
+func (m *worldMember) launch(kill <-chan struct{}) func(context.Context) error {
 	m.starts++
-	var others, voters []string
-	for _, o := range m.members {
-		others = append(others, o.at(peersPort))
-		voters = append(voters, fmt.Sprintf("%d@%s", o.id, o.at(peersPort)))
+	at := func(host string) string {
+		return fmt.Sprintf("CONTROLLER://%s:%d,CLIENT://%[1]s:%[3]d", host, peersPort, clientsPort)
 	}
-	if m.servers != nil {
-		others = m.servers
+	settings := []string{
+		"listeners=" + at(m.IP.String()), "advertised.listeners=" + at(cmp.Or(m.advertised, m.Host)),
+		"log.ballast.bytes=0", "broker.rack=" + m.Host, m.settings,
 	}
-	known := "controller.quorum.bootstrap.servers=" + strings.Join(others, ",")
-	if m.static {
-		known = "controller.quorum.voters=" + strings.Join(voters, ",") + "\ncluster.id=" + m.cluster
+	if m.Static {
+		settings = append(settings, "cluster.id="+m.ClusterID)
 	}
-	known += "\nbroker.rack=" + m.host() + "\n" + m.settings
-	cfg, err := config.Parse("test.properties", fmt.Appendf(nil, "node.id=%d\nlog.dirs=/data\nlog.ballast.bytes=0\n%s\n"+
-		"listeners=CONTROLLER://%[3]s:%[4]d,CLIENT://%[3]s:%[5]d\nadvertised.listeners=CONTROLLER://%[6]s:%[4]d,CLIENT://%[6]s:%[5]d\n",
-		m.id, known, m.ip, peersPort, clientsPort, cmp.Or(m.advertised, m.host())), config.Host{Hostname: m.host()})
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	m.stop, m.kill, m.ended = stop, make(chan struct{}), make(chan error, 1)
-	level := slog.LevelInfo
 	m.process = newProcess(Options{
-		Config: cfg, FS: m.disk, Listen: m.net.Listen, Dial: m.net.DialFrom(m.ip), Kill: m.kill,
-		Log:  slog.New(slog.NewTextHandler(&m.log, &slog.HandlerOptions{Level: level})).With("member", m.String()),
+		Config: m.Config(m.ConfigFile(settings...)), FS: m.Disk, Listen: m.net.Listen, Dial: m.net.DialFrom(m.IP), Kill: kill,
+		Log:  slog.New(slog.NewTextHandler(&m.log, nil)).With("member", m.String()),
 		Rand: mathrand.New(mathrand.NewPCG(m.rng.Uint64(), 2)),
 	})
-	p, ended := m.process, m.ended
-	go func() { ended <- p.run(ctx) }()
+	return m.process.run
 }
 
 // over reports whether a member has ended, and why.
 func (m *worldMember) over() (why error, ended bool) {
 	select {
-	case why = <-m.ended:
-		m.ended <- why
-		return why, true
+	case <-m.Exited:
+		return m.Err, true
 	default:
 		return nil, false
 	}
@@ -251,9 +227,9 @@ func (m *worldMember) mount() {
 	}
 	m.end(true)
 	restarted := slices.ContainsFunc(m.members, func(o *worldMember) bool { return o != m && o.starts > 1 })
-	if _, err := storage.ReadMeta(m.disk, "/data"); err != nil {
-		m.disk = m.unmountedDisk
-	} else if !restarted && m.quorums[0].cluster != m.quorums[1].cluster {
+	if _, err := storage.ReadMeta(m.Disk, "/data"); err != nil {
+		m.Disk = m.unmountedDisk
+	} else if !restarted && m.quorums[0].ClusterID != m.quorums[1].ClusterID {
 		m.errorf("%v has formatted the empty directory in the place of its volume", m)
 	}
 	m.unmountedDisk = nil
@@ -261,14 +237,7 @@ func (m *worldMember) mount() {
 
 // end stops a member, or kills it.
 func (m *worldMember) end(kill bool) {
-	if m.process == nil {
-		return
-	}
-	if kill {
-		close(m.kill)
-	}
-	m.stop()
-	if err := <-m.ended; err != nil && !errors.Is(err, ErrKilled) && !m.mayEnd(err) {
+	if err := m.End(kill); err != nil && !errors.Is(err, ErrKilled) && !m.mayEnd(err) {
 		m.errorf("%v ended: %v", m, err)
 	}
 	m.process = nil
@@ -280,13 +249,13 @@ func (w *world) run() {
 	var clients sync.WaitGroup
 	for _, s := range w.quorums {
 		for _, m := range s.members {
-			m.start()
+			m.Start()
 		}
 		for n := range 2 {
-			c := &worldProducer{worldQuorum: s, n: n, ip: netip.AddrFrom4([4]byte{10, 9, s.members[0].ip.As4()[1], byte(n + 1)}), rng: mathrand.New(mathrand.NewPCG(w.rng.Uint64(), 3))}
+			c := &worldProducer{worldQuorum: s, n: n, ip: netip.AddrFrom4([4]byte{10, 9, s.members[0].IP.As4()[1], byte(n + 1)}), rng: mathrand.New(mathrand.NewPCG(w.rng.Uint64(), 3))}
 			clients.Go(func() { c.run(ctx) })
 		}
-		rack := pick(w, s.members).host()
+		rack := pick(w, s.members).Host
 		clients.Go(func() { s.reader.run(ctx, s, rack) })
 	}
 	for _, s := range w.quorums {
@@ -330,20 +299,20 @@ func (w *world) injectFault() {
 	case 0, 1, 9:
 		if m.process == nil {
 			m.mount()
-			m.advertised = pick(w, []string{"", "", "", "nowhere", o.host()})
+			m.advertised = pick(w, []string{"", "", "", "nowhere", o.Host})
 			m.settings = pick(w, []string{"", "", "controller.quorum.fetch.timeout.ms=800", "controller.quorum.election.timeout.ms=200", "controller.quorum.election.timeout.ms=3000"})
-			m.servers = pick(w, [][]string{nil, nil, {o.at(peersPort)}, {o.at(clientsPort), pick(w, pick(w, w.quorums).members).at(peersPort)}})
-			w.logf("%v starts with %q and the servers %v, and says that it is %q", m, m.settings, m.servers, m.advertised)
-			m.start()
+			m.Bootstrap = pick(w, [][]string{nil, nil, {o.at(peersPort)}, {o.at(clientsPort), pick(w, pick(w, w.quorums).members).at(peersPort)}})
+			w.logf("%v starts with %q and the servers %v, and says that it is %q", m, m.settings, m.Bootstrap, m.advertised)
+			m.Start()
 			return
 		}
 		kill := w.rng.IntN(2) == 0
 		w.logf("%v ends, killed: %t", m, kill)
 		m.end(kill)
-		if s.static && w.rng.IntN(3) == 0 && !slices.ContainsFunc(s.members, func(o *worldMember) bool { return o.unmountedDisk != nil }) {
+		if s.Static && w.rng.IntN(3) == 0 && !slices.ContainsFunc(s.members, func(o *worldMember) bool { return o.unmountedDisk != nil }) {
 			w.logf("%v starts without its disk", m)
-			m.unmountedDisk, m.disk = m.disk, vfs.NewMem()
-			m.start()
+			m.unmountedDisk, m.Disk = m.Disk, vfs.NewMem()
+			m.Start()
 		}
 	case 2:
 		reset := w.rng.IntN(2) == 0
@@ -356,7 +325,7 @@ func (w *world) injectFault() {
 	case 3:
 		w.logf("%v hears nothing from %v", o, m)
 		if m != o {
-			w.net.Cut(m.ip, o.ip, false)
+			w.net.Cut(m.IP, o.IP, false)
 		}
 	case 4, 5:
 		w.logf("the network works again")
@@ -364,7 +333,7 @@ func (w *world) injectFault() {
 	default:
 		port := pick(w, []int{peersPort, clientsPort})
 		elsewhere := pick(w, pick(w, w.quorums).members)
-		to := netip.AddrPortFrom(elsewhere.ip, uint16(pick(w, []int{peersPort, clientsPort, 1})))
+		to := netip.AddrPortFrom(elsewhere.IP, uint16(pick(w, []int{peersPort, clientsPort, 1})))
 		w.logf("%s leads to %v (%v)", m.at(port), to, elsewhere)
 		w.net.Redirect(m.at(port), to)
 	}
@@ -377,8 +346,8 @@ func (w *world) healNetwork() {
 			w.net.Redirect(m.at(peersPort), netip.AddrPort{})
 			w.net.Redirect(m.at(clientsPort), netip.AddrPort{})
 			for _, o := range s.members {
-				if !w.net.Reaches(m.ip, o.ip) {
-					w.net.Heal(m.ip, o.ip)
+				if !w.net.Reaches(m.IP, o.IP) {
+					w.net.Heal(m.IP, o.IP)
 				}
 			}
 		}
@@ -390,12 +359,12 @@ func (w *world) heal() {
 	w.healNetwork()
 	for _, s := range w.quorums {
 		for _, m := range s.members {
-			if m.mount(); m.advertised != "" || m.settings != "" || m.servers != nil {
+			if m.mount(); m.advertised != "" || m.settings != "" || m.Bootstrap != nil {
 				m.end(false)
-				m.advertised, m.settings, m.servers = "", "", nil
+				m.advertised, m.settings, m.Bootstrap = "", "", nil
 			}
 			if m.process == nil {
-				m.start()
+				m.Start()
 			}
 		}
 	}
@@ -418,7 +387,7 @@ func (w *world) checkIsolated() {
 				return
 			}
 			alone := !slices.ContainsFunc(s.members, func(o *worldMember) bool {
-				return o != m && o.process != nil && w.net.Reaches(m.ip, o.ip) && w.net.Reaches(o.ip, m.ip)
+				return o != m && o.process != nil && w.net.Reaches(m.IP, o.IP) && w.net.Reaches(o.IP, m.IP)
 			})
 			if !alone {
 				m.isolatedSince = time.Time{}
@@ -436,7 +405,7 @@ func (w *world) checkIsolated() {
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
 			answer, err := s.read(m, m.process.view.Load().TopicEnd, "")
-			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != raft.NodeID(m.id) {
+			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != m.ID {
 				w.errorf("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.isolatedSince), code, sentTo, err, leader)
 			}
 		}
@@ -510,7 +479,7 @@ func (s *worldQuorum) verify() {
 			why = s.misdescribed(m, leader)
 		}
 		if why != "" {
-			s.errorf("%v: %s; want three voters where they are, no observer, and node %d to lead", m, why, leader.id)
+			s.errorf("%v: %s; want three voters where they are, no observer, and node %d to lead", m, why, leader.ID)
 		}
 	}
 	s.logf("%s: %d appends stand", s.name, len(s.acked))
@@ -566,15 +535,15 @@ func (s *worldQuorum) misdescribed(m, leader *worldMember) string {
 		return fmt.Sprintf("DescribeQuorum: %v", err)
 	}
 	p := response.Topics[0].Partitions[0]
-	if p.ErrorCode != 0 || int(p.LeaderID) != leader.id || len(p.CurrentVoters) != 3 || len(p.Observers) != 0 {
+	if p.ErrorCode != 0 || raft.NodeID(p.LeaderID) != leader.ID || len(p.CurrentVoters) != 3 || len(p.Observers) != 0 {
 		return fmt.Sprintf("DescribeQuorum says %+v", p)
 	}
 	st := m.process.admin().Status(m.process.view.Load())
-	if !st.Ready || st.Leader == nil || int(st.Leader.NodeID) != leader.id || (st.Role == "Leader") != (m == leader) || len(st.Voters) != 3 || len(st.Observers) != 0 {
+	if !st.Ready || st.Leader == nil || raft.NodeID(st.Leader.NodeID) != leader.ID || (st.Role == "Leader") != (m == leader) || len(st.Voters) != 3 || len(st.Observers) != 0 {
 		return fmt.Sprintf("/v1/status says %+v", st)
 	}
 	for _, v := range st.Voters {
-		if len(v.Endpoints) == 0 || v.Endpoints[0].Host != s.members[v.NodeID].host() {
+		if len(v.Endpoints) == 0 || v.Endpoints[0].Host != s.members[v.NodeID].Host {
 			return fmt.Sprintf("/v1/status says that node %d is at %v", v.NodeID, v.Endpoints)
 		}
 	}
@@ -653,7 +622,7 @@ func (c *worldProducer) newProducer() int64 {
 // ask sends a request to a member's CLIENT listener by IP address, so redirects of names do not affect
 // it.
 func (c *worldProducer) ask(m *worldMember, request kmsg.Request, response kmsg.Response) error {
-	address := netip.AddrPortFrom(m.ip, clientsPort).String()
+	address := netip.AddrPortFrom(m.IP, clientsPort).String()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	conn, err := c.net.DialFrom(c.ip)(ctx, "tcp", address)
