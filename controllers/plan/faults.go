@@ -143,14 +143,15 @@ func majorityLost(o Observation) Refusal {
 	}
 	vs := voterSet(o)
 	kept := 0
-	warnings := ""
+	var warnings strings.Builder
 	for _, m := range vs {
 		if !o.diskThere(m) {
 			continue
 		}
 		kept++
 		if m.claim.Deleting {
-			warnings += fmt.Sprintf(". Do not delete Pod %s: its PVC %s is being deleted, so the disk would be deleted with it", m.pod.Name, m.claim.Name)
+			fmt.Fprintf(&warnings, ". Do not delete Pod %s: its PVC %s is being deleted, so the disk would be deleted with it",
+				m.pod.Name, m.claim.Name)
 		}
 	}
 	need := len(vs)/2 + 1
@@ -163,7 +164,7 @@ func majorityLost(o Observation) Refusal {
 	}
 	return Refusal{
 		Reason: v1alpha1.ReasonMajorityLost, Stalled: true,
-		Message: fmt.Sprintf("%d of %d voters have their disks, %d needed: a majority of disks is gone; %s%s", kept, len(vs), need, next, warnings),
+		Message: fmt.Sprintf("%d of %d voters have their disks, %d needed: a majority of disks is gone; %s%s", kept, len(vs), need, next, warnings.String()),
 	}
 }
 

@@ -137,8 +137,8 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 				v, soon, err := c.viewBy(ctx, bootstrap[server])
 				results <- result{server, v, soon, err}
 			}(turn % len(bootstrap))
-			running = running + 1
-			turn = turn + 1
+			running++
+			turn++
 			next = time.After(hedgeAfter)
 		case r := <-results:
 			running--

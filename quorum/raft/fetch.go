@@ -316,7 +316,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		n.log.assign(b.Epoch, b.BaseOffset)
 		end = b.LastOffset + 1
 		epoch = b.Epoch
-		size = size + b.Bytes
+		size += b.Bytes
 		a.Count++
 	}
 	if a.Count == 0 {

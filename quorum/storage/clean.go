@@ -100,7 +100,7 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 			break
 		}
 		gone = append(gone, kept[0])
-		bytes = bytes - kept[0].Size
+		bytes -= kept[0].Size
 		kept = kept[1:]
 	}
 	// While an old checkpoint is kept for a download, the ones between it and the newest still expire.

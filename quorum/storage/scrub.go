@@ -77,7 +77,7 @@ func (s *Scrub) checkpoint(size int64) (int64, error) {
 		return 0, s.d.Log.fail(err)
 	}
 	s.buf = data
-	s.position = s.position + size
+	s.position += size
 	s.sum = crc32.Update(s.sum, castagnoli, data)
 	if s.position == c.Size && s.sum != c.sum {
 		return 0, s.d.Log.fail(fault(LogCorrupt, "%s has CRC %08x, but had %08x when it was written", c.name, s.sum, c.sum))

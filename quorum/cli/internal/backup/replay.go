@@ -225,7 +225,7 @@ func (r *replayer) writeLog(name string, body []byte, upTo int64) error {
 		}
 		r.groups.Append(b)
 		end = b.NextOffset()
-		size = size + b.Size
+		size += b.Size
 		r.epoch = b.Epoch
 	}
 	if size == 0 {
