@@ -12,6 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -79,7 +80,7 @@ func runHandoff(ctx context.Context, e *Env, r *remote, f handoffFlags, o progra
 	if f.to >= 0 {
 		request.Target = &status.ReplicaKey{NodeID: f.to}
 	}
-	accepted, err := c.Handoff(ctx, admin, request, false)
+	accepted, err := requestHandoff(ctx, c, admin, request)
 	if problem, ok := errors.AsType[*status.Problem](err); ok {
 		return fmt.Errorf("node %d refuses to hand over: %s", q.LeaderID, problem.Message)
 	}
@@ -98,6 +99,19 @@ func runHandoff(ctx context.Context, e *Env, r *remote, f handoffFlags, o progra
 		return err
 	}
 	return awaitHandoff(ctx, e, c, accepted, health, o)
+}
+
+// requestHandoff retries while the leader commits a voter change. One follows right after a voter has been added or has
+// started, when it publishes its addresses.
+func requestHandoff(ctx context.Context, c *client.Client, admin string, r status.HandoffRequest) (*status.HandoffAccepted, error) {
+	for attempt := 1; ; attempt++ {
+		accepted, err := c.Handoff(ctx, admin, r, false)
+		problem, refused := errors.AsType[*status.Problem](err)
+		busy := refused && strings.Contains(problem.Message, "a voter change is under way")
+		if !busy || attempt == 50 || !sleep.For(ctx, 100*time.Millisecond) {
+			return accepted, err
+		}
+	}
 }
 
 // healthAddresses returns the given HEALTH addresses, or else those of all voters. Any voter may win

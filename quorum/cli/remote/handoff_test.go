@@ -42,3 +42,17 @@ resigned
 		t.Error(diff)
 	}
 }
+
+func TestHandoffWaitsForAVoterChange(t *testing.T) {
+	refusals := []string{"a voter change is under way", "a voter change is under way", "there is no other voter"}
+	var asked atomic.Int32
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(status.Problem{Code: "REFUSED", Message: refusals[min(int(asked.Add(1)), len(refusals))-1]})
+	}))
+	defer leader.Close()
+	_, err := requestHandoff(t.Context(), &client.Client{}, leader.Listener.Addr().String(), status.HandoffRequest{})
+	if err == nil || !strings.Contains(err.Error(), refusals[2]) || asked.Load() != 3 {
+		t.Errorf("after %d requests: %v, want %q after 3", asked.Load(), err, refusals[2])
+	}
+}
