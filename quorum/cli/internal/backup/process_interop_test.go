@@ -178,6 +178,7 @@ func TestTheProgramBacksUpToSeaweedFS(t *testing.T) {
 		got = append(got, string(r.Key))
 		return nil
 	}))
+	want = append(want, want[len(want)-1]) // the copy at the end of the jump
 	if !slices.Equal(got, want) {
 		t.Errorf("restored %v", got)
 	}
