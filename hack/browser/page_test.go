@@ -308,7 +308,7 @@ func showing(t *testing.T, answer string) tab {
 			_, _ = io.WriteString(w, answer)
 			return
 		}
-		http.ServeFile(w, r, filepath.Join("..", "..", "quorum", "internal", "admin", "page.html"))
+		http.ServeFile(w, r, filepath.Join("..", "..", "quorum", "server", "internal", "admin", "page.html"))
 	}))
 	t.Cleanup(member.Close)
 
