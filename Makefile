@@ -142,7 +142,7 @@ test-realtime: ## Run the few tests that measure real time, one package at a tim
 	go test -vet=off -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 # The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
-# its TestReadersBeside tests do. The workers of the simulation share only their tally.
+# the tests in concurrent_test.go do. The workers of the simulation share only their tally.
 SINGLE_THREADED = raft|record|replica|sim|state|storage
 # These tests pass tens of megabytes through one goroutine, which the race detector makes very slow.
 RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream
@@ -150,7 +150,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS
 .PHONY: race
 race: ## Run the quorum's concurrent tests with the race detector, and the core's with its expensive assertions
 	$(RACE) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
-	$(RACE) ./quorum/storage -run '^TestReadersBeside'
+	$(RACE) ./quorum/storage -run '^TestReads(Concurrent|During)'
 	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 SEEDS ?= 2000
