@@ -222,7 +222,7 @@ func (m *Member) Start() {
 	}()
 }
 
-// Running reports whether the member was started, and nobody has waited for its exit yet.
+// Running reports whether the member was started, and the test has not waited for its exit yet.
 func (m *Member) Running() bool { return m.stop != nil }
 
 // End stops a member like SIGTERM, or kills it like SIGKILL. It returns the result of Wait.
