@@ -133,8 +133,8 @@ var keys = []Key{
 	millis("controller.quorum.fetch.max.wait.ms", "500", 0, maxMs, func(c *Config, v time.Duration) { c.FetchMaxWait = v },
 		"How long the leader may hold a member's Fetch while there is no new data. (Fixed at 500 in Kafka.)"),
 	millis("controller.quorum.fetch.linger.ms", "10", 0, 100, func(c *Config, v time.Duration) { c.FetchLinger = v },
-		"How long the leader batches updates that no commit waits for: records for observers, and the high watermark for all members. "+
-			"Readers at other members see a record up to twice this much later. The delay grows by this value for every twenty "+
+		"How long a busy leader batches updates that no commit waits for: records for observers, and the high watermark for all members. "+
+			"Under load, readers at other members see a record up to twice this much later. The delay grows by this value for every twenty "+
 			"observers, up to ten times the value. A voter batches records in the same way when twenty or more readers follow the log. "+
 			"A member with observer.only syncs its log once per twenty times this value. 0 sends every update immediately, as in Kafka."),
 	kafka(millis("controller.quorum.request.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.RequestTimeout = v },

@@ -37,7 +37,7 @@ type Config struct {
 	RetryBackoff time.Duration
 	AppendLinger time.Duration // how long a proposal may wait to be batched with others; 0: no wait
 	FetchMaxWait time.Duration
-	// FetchLinger is how long the leader may delay a Fetch response that no commit depends on, so that one
+	// FetchLinger is how long a busy leader may delay a Fetch response that no commit depends on, so that one
 	// response carries several updates. 0 means no delay.
 	FetchLinger      time.Duration
 	FetchMaxBytes    int

@@ -1,9 +1,11 @@
 package raft
 
-// Commits depend on only one kind of Fetch response: new records for a voter. All other updates may be
-// delayed by Config.FetchLinger, so that one response carries several. A voter then learns the high
-// watermark with the next records, which saves every second Fetch. All observers are served together,
-// once per interval.
+import "time"
+
+// Commits depend on only one kind of Fetch response: new records for a voter. While the leader is busy, it
+// delays all other updates by Config.FetchLinger, so that one response carries several. A voter then learns
+// the high watermark with the next records, which saves every second Fetch. All observers are served
+// together, once per interval. A leader that is not busy reports each commit at once.
 
 // serveParked notifies every parked fetch of new records or a higher high watermark.
 func (l *leaderState) serveParked(n *Node) {
@@ -37,17 +39,45 @@ func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 		return n.now
 	}
 	if p := l.voter(f.replica); p != nil {
-		if f.offset < n.log.end {
+		if f.offset < n.log.end || !l.busy(n) {
 			return n.now
 		}
 		return p.served + linger
 	}
 	i, known := l.observer(f.replica)
-	if !known || f.offset != l.observers[i].servedEnd {
+	interval := l.lingerInterval(n)
+	switch {
+	case !known || f.offset != l.observers[i].servedEnd:
 		return n.now // the observer is still catching up
+	case l.busy(n):
+		return (l.observers[i].served/Instant(interval) + 1) * Instant(interval)
+	case f.highWatermark < n.highWatermark:
+		return n.now
+	default:
+		// The observer's readers cannot see the new records before they are committed. Wait for that, so that one
+		// response carries the records and their high watermark.
+		return n.now.Add(interval)
 	}
-	interval := linger * Instant(min(1+(len(l.observers)-1)/observersALinger, lingersMax))
-	return (l.observers[i].served/interval + 1) * interval
+}
+
+// lingerInterval is the time between two responses of a busy leader to an observer.
+func (l *leaderState) lingerInterval(n *Node) time.Duration {
+	return n.cfg.FetchLinger * time.Duration(min(1+(len(l.observers)-1)/observersALinger, lingersMax))
+}
+
+// burstAppends is how many appends in quick succession do not make a leader busy.
+const burstAppends = 8
+
+// countAppend adds an append to the leader's load. The load is a leaky bucket that drains by one append per interval.
+func (l *leaderState) countAppend(n *Node) {
+	interval := l.lingerInterval(n)
+	full := n.now.Add((burstAppends + 1) * interval)
+	l.loadUntil = min(max(l.loadUntil, n.now).Add(interval), full)
+}
+
+// busy reports whether appends have been arriving faster than one per interval, for more than a short burst.
+func (l *leaderState) busy(n *Node) bool {
+	return l.loadUntil > n.now.Add(burstAppends*l.lingerInterval(n))
 }
 
 // The interval between responses to an observer grows by one FetchLinger for every observersALinger

@@ -8,7 +8,7 @@ import (
 
 const testLinger = 10 * time.Millisecond
 
-// lingering is a leader of three with a linger. Voters 2 and 3 and observers 8 and 9 have just been answered, and wait for more.
+// lingering is a busy leader of three with a linger. Voters 2 and 3 and observers 8 and 9 have just been answered, and wait for more.
 func lingering(t *testing.T) (*member, *Node) {
 	t.Helper()
 	m, n := leaderOf(t)
@@ -19,7 +19,14 @@ func lingering(t *testing.T) (*member, *Node) {
 		}
 	}
 	n.cfg.FetchLinger = testLinger
+	makeBusy(n)
 	return m, n
+}
+
+func makeBusy(n *Node) {
+	for range burstAppends + 1 {
+		n.leader.countAppend(n)
+	}
 }
 
 // appendOne appends and flushes a record, and returns the answers that this causes.
@@ -73,6 +80,7 @@ func TestManyObserversAreAnsweredLessOften(t *testing.T) {
 		}
 		ask()
 		n.Step(n.now.Add(2*lingersMax*testLinger), Deadline{})
+		makeBusy(n)
 		for range 30 {
 			answers := appendOne(m)
 			answers = append(answers, fetch(m, 2, 2, n.log.end)...)
@@ -88,11 +96,33 @@ func TestManyObserversAreAnsweredLessOften(t *testing.T) {
 	}
 }
 
-func TestUpdateAfterAnIdlePeriodDoesNotLinger(t *testing.T) {
+func TestCommitsAfterAQuietPeriodDoNotLinger(t *testing.T) {
 	m, n := lingering(t)
-	n.Step(n.now.Add(testLinger), Deadline{})
+	n.Step(n.now.Add((burstAppends+1)*testLinger), Deadline{})
 	wantAnswers(t, "no news", m.take().answers)
-	wantAnswers(t, "an append", appendOne(m), 2, 3, 8, 9)
+	for range burstAppends {
+		wantAnswers(t, "an append", appendOne(m), 2, 3)
+		answers := fetch(m, 2, 2, n.log.end)
+		for _, a := range answers {
+			if r, ok := a.Result.(FetchResponse); ok && (r.HighWatermark != n.log.end || r.End != n.log.end) {
+				t.Errorf("node %d got %+v, want all up to %d", a.ID, r, n.log.end)
+			}
+		}
+		wantAnswers(t, "its commit", answers, 2, 8, 9, 100)
+		for _, id := range []NodeID{2, 3, 8, 9} {
+			wantAnswers(t, "it has everything", fetch(m, id, ConnID(id), n.log.end))
+		}
+	}
+	wantAnswers(t, "one append more than a burst", appendOne(m), 2, 3)
+	wantAnswers(t, "its commit", fetch(m, 2, 2, n.log.end), 100)
+}
+
+func TestObserversGetRecordsThatDoNotCommit(t *testing.T) {
+	m, n := lingering(t)
+	n.Step(n.now.Add((burstAppends+1)*testLinger), Deadline{})
+	wantAnswers(t, "an append", appendOne(m), 2, 3)
+	n.Step(n.now.Add(testLinger), Deadline{})
+	wantAnswers(t, "the linger is over", m.take().answers, 8, 9)
 }
 
 func TestObserverThatCatchesUpDoesNotLinger(t *testing.T) {

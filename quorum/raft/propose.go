@@ -123,6 +123,7 @@ func (n *Node) releaseHeld() {
 	}
 	l := n.leader
 	l.groupStart = n.log.end
+	l.countAppend(n)
 	taken, size := 0, 0
 	for _, p := range q.held {
 		if taken > 0 && size+p.bytes > maxGroup {

@@ -64,6 +64,7 @@ type leaderState struct {
 
 	checkQuorum Instant // resign at this time, unless a majority fetches first
 	begin       Instant // when to send the next round of BeginQuorumEpoch
+	loadUntil   Instant // when the recent appends no longer count as load (see countAppend)
 
 	parked   []parkedFetch
 	barriers []waitingBarrier // the barriers that are not confirmed yet, oldest first

@@ -330,7 +330,7 @@ func (c *consumer) work() {
 				return
 			}
 			if c.generation < told {
-				c.team.w.violate("OldCommit", "%s committed for generation %d, and in %d somebody was told to read before", c.id, c.generation, told)
+				c.team.w.violate("OldCommit", "%s committed for generation %d, but a member of generation %d was assigned the partition before", c.id, c.generation, told)
 			}
 			c.position = next
 			c.team.commits++
