@@ -194,14 +194,15 @@ bench: ## Run the benchmarks of the quorum
 	go test ./quorum/... -run '^$$' -bench . -benchmem -count=$(or $(COUNT),6)
 
 ROUNDS ?= 3
-SYSTEMS ?= floor,hashicorp,etcd,ours,bare
+SYSTEMS ?= floor,hashicorp,etcd,ours,tls,bare
 BUILD_ETCD = go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd
-# $(call side-by-side,SCENARIOS,SYSTEMS). etcd takes minutes to compile, so it is built only if SYSTEMS includes it.
+# $(call side-by-side,SCENARIOS,SYSTEMS). etcd and NATS take minutes to compile, so they are built only if SYSTEMS includes them.
 define side-by-side
 @mkdir -p dist
 go build -buildvcs=false -o bin/quorum ./quorum
-go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$2) -o ../../bin/bench .
+go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$2),$(findstring nats,$2) -o ../../bin/bench .
 $(if $(findstring etcd,$2),$(BUILD_ETCD))
+$(if $(findstring nats,$2),go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2)
 bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
 endef
 
@@ -210,7 +211,8 @@ bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times;
 	$(call side-by-side,peers,$(SYSTEMS))
 
 .PHONY: bench-readers
-bench-readers: ## Compare 10 to 5,000 readers on default limits with etcd's watchers; SYSTEMS=ours skips etcd
+bench-readers: SYSTEMS = etcd,nats,ours,bare
+bench-readers: ## Compare 10 to 5,000 readers on default limits with the watchers of etcd and NATS; SYSTEMS=ours skips those
 	$(call side-by-side,fanout,$(SYSTEMS))
 
 .PHONY: bench-growth

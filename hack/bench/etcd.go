@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/backoff"
 )
 
-func init() { newEtcd = func(program string) system { return etcd{program} } }
+func init() { optional[etcdKind] = func(o *options) system { return etcd{o.etcd} } }
 
 type etcd struct{ program string }
 

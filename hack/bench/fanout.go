@@ -15,32 +15,36 @@ type watchable interface {
 
 func (q quorum) watch(ctx context.Context, c *cluster, leader *member) (reading, error) {
 	s, err := q.state(ctx, leader)
-	return fetching(c, leader, s.Committed, math.MaxInt64), err
+	if q.bare {
+		return fetching(c, leader, s.Committed, math.MaxInt64), err
+	}
+	return consuming(leader), err
 }
 
 // fanoutScenarios measure many readers and one slow writer, on default limits.
 func fanoutScenarios() []scenario {
-	point := func(readers, perSecond, observers int, delivery, leader, perReader []goal) scenario {
+	belowEtcd := atMost(1, cell{entrant: string(etcdKind)})
+	point := func(readers, perSecond, observers int, leader, perReader, eachCPU []goal) scenario {
 		return scenario{
 			fmt.Sprintf("fanout=%d", readers), fmt.Sprintf("%d readers, %d writes/s", readers, perSecond),
-			[]kind{etcdKind, oursKind},
+			[]kind{etcdKind, natsKind, oursKind, bareKind},
 			fanout(readers, perSecond, observers),
 			[]row{
-				show(staleP50), show(staleP99, delivery...), show(p99), show(leaderCPU, leader...), show(observerCPU), show(cpu),
-				show(memory), show(observerMemory), show(readerMemory, perReader...),
+				show(deliveryP50, belowEtcd), show(deliveryP99, belowEtcd), show(p99), show(leaderCPU, leader...), show(readerCPU, eachCPU...),
+				show(cpu), show(clientCPU), show(memory), show(observerMemory), show(readerMemory, perReader...),
 			},
 		}
 	}
-	quick, small := []goal{atMost(50, cell{})}, []goal{atMost(64, cell{})}
+	small, cheap := []goal{atMost(64, cell{})}, []goal{atMost(40, cell{})}
 	return []scenario{
-		point(10, 10, 2, quick, nil, nil),
-		point(100, 10, 2, quick, nil, nil),
-		point(1000, 10, 2, quick, []goal{atMost(1.2, cell{scenario: "fanout=10"})}, small),
-		point(5000, 1, 1, nil, nil, small),
+		point(10, 10, 2, nil, nil, nil),
+		point(100, 10, 2, nil, nil, nil),
+		point(1000, 10, 2, []goal{atMost(1.2, cell{scenario: "fanout=10"})}, small, cheap),
+		point(5000, 1, 1, nil, small, nil),
 	}
 }
 
-// fanout uses observers only for ours. etcd's watchers are spread over its three members.
+// fanout uses observers only for ours. The watchers of etcd and NATS are spread over their three members.
 func fanout(readers, perSecond, observers int) measurement {
 	return func(ctx context.Context, c *cluster) (figures, error) {
 		s := stage{workload: usual(1, 1)}
@@ -60,11 +64,15 @@ func fanout(readers, perSecond, observers int) measurement {
 			}
 			before := residentKiB(serving)
 			var after int64
-			f, err := besideFollowers(ctx, l, readers, read, max(c.options.duration, 5*s.workload.interval), func() { after = residentKiB(serving) })
-			if err == nil {
-				f[readerMemory] = float64(after-before) / float64(readers)
+			f, err := besideFollowers(ctx, l, readers, read, 2*c.options.duration, func() { after = residentKiB(serving) })
+			if err != nil {
+				return nil, err
 			}
-			return f, err
+			f[readerMemory] = float64(after-before) / float64(readers)
+			if s.observers > 0 {
+				f[readerCPU] = f[observerCPU] / float64(readers)
+			}
+			return f, nil
 		})(ctx, c)
 	}
 }

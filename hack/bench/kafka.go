@@ -39,7 +39,7 @@ var quickTimeouts = []kgo.Opt{
 	kgo.DialTimeout(100 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
 }
 
-func newProducer(addresses []string, w workload) (client, error) {
+func newProducer(addresses []string, w workload, security ...kgo.Opt) (client, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(addresses...),
 		kgo.DefaultProduceTopic(topic),
@@ -52,7 +52,7 @@ func newProducer(addresses []string, w workload) (client, error) {
 	if w.faults {
 		options = append(options, quickTimeouts...)
 	}
-	kafka, err := kgo.NewClient(options...)
+	kafka, err := kgo.NewClient(append(options, security...)...)
 	return producer{kafka}, err
 }
 

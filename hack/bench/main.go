@@ -23,7 +23,7 @@ type options struct {
 	joinMB, replayMB    int
 	tableKeys           int
 	quorums, properties []string
-	etcd                string
+	etcd, nats          string
 	hashicorpBatch      int
 	dir, out            string
 	verbose             bool
@@ -48,8 +48,8 @@ func parseFlags() *options {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
 	flag.StringVar(&o.scenarios, "scenarios", "peers", "scenarios to measure, separated by commas: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, "+
-		"ours (with franz-go) and bare (ours with a bare client)")
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, nats, "+
+		"ours (with franz-go), tls (the same with TLS) and bare (ours with a bare client)")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
@@ -58,6 +58,7 @@ func parseFlags() *options {
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
+	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")
 	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
@@ -137,7 +138,9 @@ const (
 	floorKind     kind = "floor"
 	hashicorpKind kind = "hashicorp"
 	etcdKind      kind = "etcd"
+	natsKind      kind = "nats"
 	oursKind      kind = "ours"
+	tlsKind       kind = "tls"
 	bareKind      kind = "bare"
 )
 
@@ -148,8 +151,8 @@ type entrant struct {
 	system system
 }
 
-// newEtcd is set with the build tag etcd, because etcd takes minutes to compile.
-var newEtcd func(program string) system
+// optional has the systems that take long to compile. Each is added by the build tag of its name.
+var optional = map[kind]func(*options) system{}
 
 func chooseEntrants(o *options) ([]entrant, error) {
 	var all []entrant
@@ -159,19 +162,19 @@ func chooseEntrants(o *options) ([]entrant, error) {
 			all = append(all, entrant{word, k, floor{}})
 		case hashicorpKind:
 			all = append(all, entrant{word, k, hashicorp{batch: o.hashicorpBatch}})
-		case etcdKind:
-			if newEtcd == nil {
-				return nil, errors.New("this program was built without etcd: want -tags=etcd, as in make bench-peers")
+		case etcdKind, natsKind:
+			if optional[k] == nil {
+				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-readers", k)
 			}
-			all = append(all, entrant{word, k, newEtcd(o.etcd)})
-		case oursKind, bareKind:
+			all = append(all, entrant{word, k, optional[k](o)})
+		case oursKind, tlsKind, bareKind:
 			ours, err := ourEntrants(k, o.quorums, o.properties)
 			if err != nil {
 				return nil, err
 			}
 			all = append(all, ours...)
 		default:
-			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, ours or bare", word)
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours, tls or bare", word)
 		}
 	}
 	for i, e := range all {
@@ -199,10 +202,10 @@ func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
 		if !named {
 			name, path = "ours", binary
 		}
-		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind}
+		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind, tls: k == tlsKind}
 		delete(own, name)
-		if q.bare {
-			name += "-bare"
+		if k != oursKind {
+			name += "-" + string(k)
 		}
 		all = append(all, entrant{name, k, q})
 	}

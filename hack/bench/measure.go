@@ -99,10 +99,14 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 		look()
 	}
 	r.stop()
-	late := staleness(l.acknowledged(), slices.Concat(r.arrived...), window)
+	arrived := slices.Concat(r.arrived...)
+	late := staleness(l.acknowledged(), arrived, window)
 	if len(late) == 0 {
 		return nil, errors.New("no append reached a reader")
 	}
+	delivery := durations(arrived, window)
+	f[deliveryP50] = quantile(delivery, 0.5)
+	f[deliveryP99] = quantile(delivery, 0.99)
 	f[staleP50] = quantile(late, 0.5)
 	f[staleP99] = quantile(late, 0.99)
 	f[readRate] = megabytesASecond(values, window.to-window.from)

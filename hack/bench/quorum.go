@@ -8,8 +8,15 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
 // quorum is a binary of this project. The benchmark uses only its released interfaces, so any release
@@ -17,7 +24,7 @@ import (
 type quorum struct {
 	program    string
 	properties []string
-	bare       bool
+	bare, tls  bool
 }
 
 const clusterID = "bench"
@@ -25,8 +32,16 @@ const clusterID = "bench"
 func (q quorum) command(ctx context.Context, c *cluster, m *member) ([]string, error) {
 	file := m.Dir + ".properties"
 	args := []string{q.program, "run", "--config", file}
+	if q.tls {
+		args = append([]string{"env", fmt.Sprintf("QUORUM_ACCESS_FILE=%s/member-%d/access.properties", accessDir(c), m.ID)}, args...)
+	}
 	if m.process != nil {
 		return args, nil
+	}
+	if q.tls && m.ID == 0 {
+		if err := q.createCertificates(ctx, c); err != nil {
+			return nil, err
+		}
 	}
 	var peers, initial []string
 	for _, v := range c.members[:voters] {
@@ -44,12 +59,27 @@ func (q quorum) command(ctx context.Context, c *cluster, m *member) ([]string, e
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil || m.ID >= voters {
 		return args, err
 	}
+	return args, q.execute(ctx, "format", "--config", file, "--cluster-id", clusterID, "--initial-controllers", strings.Join(initial, ","))
+}
+
+func (q quorum) execute(ctx context.Context, args ...string) error {
 	//nolint:gosec // the program that the user wants measured
-	format := exec.CommandContext(ctx, q.program, "format", "--config", file, "--cluster-id", clusterID, "--initial-controllers", strings.Join(initial, ","))
-	if out, err := format.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("format member %d: %w: %s", m.ID, err, bytes.TrimSpace(out))
+	if out, err := exec.CommandContext(ctx, q.program, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("quorum %s: %w: %s", args[0], err, bytes.TrimSpace(out))
 	}
-	return args, nil
+	return nil
+}
+
+func accessDir(c *cluster) string { return filepath.Join(c.dir, "access") }
+
+// createCertificates creates the files of the voters, and of the user that appends.
+func (q quorum) createCertificates(ctx context.Context, c *cluster) error {
+	for id := range voters {
+		if err := q.execute(ctx, "certificate", accessDir(c), "--cluster-id", clusterID, "--node-id", strconv.Itoa(id), "--host", "127.0.0.1"); err != nil {
+			return err
+		}
+	}
+	return q.execute(ctx, "certificate", accessDir(c), "--user", "bench", "--role", "append")
 }
 
 type quorumStatus struct {
@@ -72,7 +102,15 @@ func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) 
 	if q.bare {
 		return &bareClient{protocol: &kafkaProtocol{}, addresses: c.clientAddresses(leader)}, nil
 	}
-	return newProducer(c.clientAddresses(leader), w)
+	if !q.tls {
+		return newProducer(c.clientAddresses(leader), w)
+	}
+	user, err := quorumclient.Load(filepath.Join(accessDir(c), "user-bench", "client.properties"))
+	if err != nil {
+		return nil, err
+	}
+	login := scram.Auth{User: user.Security.User, Pass: user.Security.Password}
+	return newProducer(c.clientAddresses(leader), w, kgo.DialTLSConfig(user.Security.TLS), kgo.SASL(login.AsSha512Mechanism()))
 }
 
 func (quorum) handOver(ctx context.Context, leader, _ *member) error {

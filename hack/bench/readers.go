@@ -123,6 +123,25 @@ func fetched(answer []byte) (*kmsg.FetchResponseTopicPartition, error) {
 	return p, kerr.ErrorForCode(p.ErrorCode)
 }
 
+// consuming makes each reader a franz-go consumer with its default settings, which follows the log from its end.
+func consuming(leader *member) reading {
+	return func(ctx context.Context, _ int, got func(int, []byte)) error {
+		kafka, err := kgo.NewClient(kgo.SeedBrokers(leader.Client), kgo.ConsumeTopics(topic),
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.WithContext(ctx))
+		if err != nil {
+			return err
+		}
+		defer kafka.Close()
+		for {
+			fetches := kafka.PollFetches(ctx)
+			if err := fetches.Err(); err != nil {
+				return err
+			}
+			fetches.EachRecord(func(r *kgo.Record) { got(1, r.Value) })
+		}
+	}
+}
+
 // inGroups makes each reader a franz-go consumer with a group of its own, which follows the log and commits ten times a second.
 func inGroups(leader *member) reading {
 	return func(ctx context.Context, i int, got func(int, []byte)) error {

@@ -30,6 +30,9 @@ var (
 	observerCPU    = unit{"observers-us/value", "observers' CPU a value, µs"}
 	observerMemory = unit{"observer-MiB", "an observer's memory, MiB"}
 	readerMemory   = unit{"KiB/reader", "memory a reader, KiB"}
+	readerCPU      = unit{"observers-us/reader", "observers' CPU a value and reader, µs"}
+	deliveryP50    = unit{"delivery-p50-ms", "start of a write to a reader p50, ms"}
+	deliveryP99    = unit{"delivery-p99-ms", "start of a write to a reader p99, ms"}
 	staleP50       = unit{"stale-p50-ms", "reader behind p50, ms"}
 	staleP99       = unit{"stale-p99-ms", "reader behind p99, ms"}
 	readRate       = unit{"read-MB/s", "all readers, MB/s"}
@@ -141,7 +144,7 @@ func (r results) text(at cell, k kind, goals []goal) string {
 	for _, g := range goals {
 		verdicts = append(verdicts, r.verdict(at, k, g))
 	}
-	if k != oursKind && k != bareKind || cmp.Or(verdicts...) == "" {
+	if k != oursKind && k != tlsKind && k != bareKind || cmp.Or(verdicts...) == "" {
 		return text
 	}
 	for i := range verdicts {
@@ -151,6 +154,9 @@ func (r results) text(at cell, k kind, goals []goal) string {
 }
 
 func (r results) verdict(at cell, k kind, g goal) string {
+	if (k == tlsKind) != (g.only == tlsKind) { // TLS has goals of its own
+		return ""
+	}
 	value := quantile(r[at], 0.5)
 	var words []string
 	if g.base != (cell{}) {

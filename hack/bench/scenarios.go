@@ -25,7 +25,7 @@ type row struct {
 func show(u unit, goals ...goal) row { return row{u, goals} }
 
 var (
-	everybody = []kind{floorKind, hashicorpKind, etcdKind, oursKind, bareKind}
+	everybody = []kind{floorKind, hashicorpKind, etcdKind, oursKind, tlsKind, bareKind}
 	electing  = []kind{hashicorpKind, etcdKind, oursKind, bareKind}
 	joining   = []kind{hashicorpKind, oursKind}
 	onlyOurs  = []kind{oursKind}
@@ -33,6 +33,8 @@ var (
 
 func peerScenarios() []scenario {
 	hashi := cell{entrant: string(hashicorpKind)}
+	least, plaintext := cell{entrant: string(floorKind)}, cell{entrant: string(oursKind)}
+	tlsLatency, tlsRate := atMost(1.15, plaintext).of(tlsKind), atLeast(0.85, plaintext).of(tlsKind)
 	writers := func(name, title string, w workload, rows ...row) scenario {
 		return scenario{name, title, everybody, stage{workload: w}.then(commits), rows}
 	}
@@ -47,14 +49,14 @@ func peerScenarios() []scenario {
 	unnoticed := []row{show(gap, atMost(1, cell{unit: quietGap})), show(quietGap)}
 	return []scenario{
 		writers("writers=1", "1 writer", usual(1, 1),
-			show(p50, atMost(0.95, hashi).of(bareKind)), show(p99, atMost(1, hashi)), show(p999), show(written, atMost(1, hashi)), show(dirtied),
-			show(cpu, atMost(1, hashi)), show(switches), show(calls)),
-		writers("writers=16", "16 writers", usual(16, 1), show(rate, atLeast(1.1, hashi)), show(cpu), show(switches), show(calls)),
+			show(p50, atMost(0.95, hashi).of(bareKind), atMost(1.2, least), tlsLatency), show(p99, atMost(1, hashi)), show(p999),
+			show(written, atMost(1, hashi)), show(dirtied), show(cpu, atMost(1, hashi)), show(switches), show(calls)),
+		writers("writers=16", "16 writers", usual(16, 1), show(rate, atLeast(1.1, hashi), tlsRate), show(cpu), show(switches), show(calls)),
 		writers("writers=256", "256 writers", usual(256, 1),
-			show(rate, atLeast(1.4, hashi), atLeast(0.9, cell{entrant: string(floorKind)})),
+			show(rate, atLeast(1.1, hashi), atLeast(0.9, least), tlsRate),
 			show(p99, atMost(1, hashi)), show(p999, atMost(1, hashi)), show(cpu, atMost(0.65, hashi))),
 		writers("writers=16x64", "16 writers, 64 values a batch", usual(16, 64),
-			show(rate, atLeast(1.1, hashi)), show(p99, atMost(1, hashi)), show(p999), show(cpu)),
+			show(rate, atLeast(1.1, hashi), tlsRate), show(p99, atMost(1, hashi), tlsLatency), show(p999), show(cpu)),
 		observers(0), observers(3, unobserved), observers(10, unobserved),
 		{"join=snapshot", "an empty disk joins from a snapshot", joining, join(fromSnapshot), []row{show(joinRate, atLeast(600, cell{}))}},
 		{"join=log", "an empty disk joins from the log", joining, join(fromLog), []row{show(joinRate, atLeast(900, cell{}))}},

@@ -49,4 +49,15 @@ func staleness(acked, arrived []span, window span) []float64 {
 	return late
 }
 
+// durations returns the milliseconds of each span that ends in the window.
+func durations(spans []span, window span) []float64 {
+	var all []float64
+	for _, s := range spans {
+		if s.to > window.from && s.to <= window.to {
+			all = append(all, milliseconds(s.to-s.from))
+		}
+	}
+	return all
+}
+
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
