@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +56,25 @@ func (l *Load) ForgiveErrors() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failed = nil
+}
+
+// FromStart makes a client consume the topic from its start.
+func FromStart(topic string) kgo.Opt {
+	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
+}
+
+// Verify is Finish and then Check. It closes both clients, and returns an error unless the verdict is good.
+func (l *Load) Verify(ctx context.Context, reader *kgo.Client) error {
+	defer reader.Close()
+	defer l.Close()
+	if err := l.Finish(ctx); err != nil {
+		return err
+	}
+	verdict, err := l.Check(ctx, reader)
+	if err == nil && !verdict.Good() {
+		return errors.New(verdict.String())
+	}
+	return err
 }
 
 // Check reads the log up to the last acknowledged offset, and compares. The reader must consume the topic from its start.
