@@ -36,10 +36,6 @@ func kafkaClient(mq *v1alpha1.MetadataQuorum, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-func fromStart() kgo.Opt {
-	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
-}
-
 func startAppender(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	GinkgoHelper()
 	a := &appender{&load.Load{Writers: 1, Pause: 10 * time.Millisecond, Prefix: rand.Text() + "-"}}
@@ -55,7 +51,7 @@ func (a *appender) expectAllKept(ctx context.Context, mq *v1alpha1.MetadataQuoru
 	a.Close()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	reader := kafkaClient(mq, fromStart())
+	reader := kafkaClient(mq, load.FromStart(topic))
 	defer reader.Close()
 	verdict, err := a.Check(ctx, reader)
 	Expect(err).NotTo(HaveOccurred())
@@ -67,7 +63,7 @@ func readAll(ctx context.Context, mq *v1alpha1.MetadataQuorum, last string) []st
 	GinkgoHelper()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	cl := kafkaClient(mq, fromStart())
+	cl := kafkaClient(mq, load.FromStart(topic))
 	defer cl.Close()
 	var read []string
 	for {

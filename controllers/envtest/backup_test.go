@@ -8,9 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers"
@@ -55,14 +53,12 @@ var _ = Describe("A backup", Label("backup"), func() {
 	}, SpecTimeout(4*time.Minute))
 
 	It("restarts no member, and clones a quorum with TLS to a time before a bad write", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).mode(v1alpha1.ModeTLS).create(ctx)
+		op, mq := newQuorum().voters(1).mode(v1alpha1.ModeTLS).start(ctx)
 		expectCurrent(ctx, mq)
 		member := uidsOf(ctx, mq)["q-0"]
-		location := backupLocation(ctx, ns)
+		location := backupLocation(ctx, mq.Namespace)
 		location.EncryptionSecretName = new("key")
-		key := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "key"}, StringData: map[string]string{"keys": ""}}
+		key := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "key"}, StringData: map[string]string{"keys": ""}}
 		Expect(c.Create(ctx, key)).To(Succeed())
 		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) {
 			mq.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: location, Interval: &metav1.Duration{Duration: time.Second}}
@@ -95,13 +91,13 @@ var _ = Describe("A backup", Label("backup"), func() {
 		appendOne(ctx, mq, "bad")
 
 		By("stalling on a time that the backup does not cover")
-		b := testQuorum(ns, "clone").voters(1)
+		b := testQuorum(mq.Namespace, "clone").voters(1)
 		b.Spec.Restore = &v1alpha1.RestoreSpec{From: &location, ToTime: new(metav1.NewTime(before.Add(-time.Hour)))}
 		clone := b.create(ctx)
 		Expect(expectStalled(ctx, clone, v1alpha1.ReasonRestoreFailed)).To(ContainSubstring("does not cover"))
 
 		By("losing the identity record, and correcting the time")
-		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "clone-identity"}})).To(Succeed())
+		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "clone-identity"}})).To(Succeed())
 		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Restore.ToTime = &before })
 		expectCurrent(ctx, clone)
 		appendOne(ctx, clone, "cloned")
@@ -119,12 +115,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 	}, SpecTimeout(4*time.Minute))
 
 	DescribeTable("is validated by the API server", func(ctx SpecContext, spec, want string) {
-		var fields map[string]any
-		Expect(yaml.Unmarshal([]byte(spec), &fields)).To(Succeed())
-		mq := &unstructured.Unstructured{Object: map[string]any{"spec": fields}}
-		mq.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("MetadataQuorum"))
-		mq.SetNamespace("default")
-		mq.SetName("q")
+		mq := custom("default", "q", spec)
 		if err := c.Create(ctx, mq, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict)); want == "" {
 			Expect(err).NotTo(HaveOccurred())
 		} else {

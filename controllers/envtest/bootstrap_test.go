@@ -2,6 +2,8 @@ package envtest_test
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,35 +47,19 @@ var _ = Describe("A new quorum", func() {
 		for _, pod := range podsOf(ctx, mq) {
 			Expect(pod.Labels).NotTo(HaveKey(v1alpha1.LabelFormat), "one-shot Pods are gone")
 		}
+
+		By("checking that peers find members before they are ready, and clients only afterwards")
+		var peers, bootstrap corev1.Service
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "orders-peers"}, &peers)).To(Succeed())
+		Expect(peers.Spec.ClusterIP).To(Equal(corev1.ClusterIPNone))
+		Expect(peers.Spec.PublishNotReadyAddresses).To(BeTrue())
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "orders-bootstrap"}, &bootstrap)).To(Succeed())
+		Expect(bootstrap.Spec.PublishNotReadyAddresses).To(BeFalse())
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("can be a single voter", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "solo").voters(1).create(ctx)
-		live := expectCurrent(ctx, mq)
-		Expect(live.Status.Summary.Voters).To(Equal("1/1"))
-		expectSteadyState(ctx, op, mq)
-	}, SpecTimeout(time.Minute))
-
-	It("publishes members to peers before they are ready, and to clients only afterwards", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).create(ctx)
-		expectCurrent(ctx, mq)
-		var peers, bootstrap corev1.Service
-		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-peers"}, &peers)).To(Succeed())
-		Expect(peers.Spec.ClusterIP).To(Equal(corev1.ClusterIPNone))
-		Expect(peers.Spec.PublishNotReadyAddresses).To(BeTrue())
-		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-bootstrap"}, &bootstrap)).To(Succeed())
-		Expect(bootstrap.Spec.PublishNotReadyAddresses).To(BeFalse())
-	}, SpecTimeout(time.Minute))
-
 	It("does not reuse a voter's directory id on a volume that was wiped before its first start", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		_, mq := newQuorum().start(ctx)
 
 		By("wiping a voter's volume between its format and its first start")
 		key := client.ObjectKey{}
@@ -123,10 +109,8 @@ func expectNewDirectoryID(ctx context.Context, mq *v1alpha1.MetadataQuorum, id i
 
 var _ = Describe("A quorum that is deleted", func() {
 	It("keeps its PVCs, and has its data when it is applied again", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		builder := testQuorum(ns, "q").observers(1)
-		mq := builder.create(ctx)
+		builder := newQuorum().observers(1)
+		op, mq := builder.start(ctx)
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "before")
 		clusterID, claims := live.Status.ClusterID, claimsOf(ctx, mq)
@@ -141,7 +125,7 @@ var _ = Describe("A quorum that is deleted", func() {
 		}).WithContext(ctx).Should(Succeed())
 
 		By("running the garbage collector")
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
 		live = expectCurrent(ctx, again)
 		Expect(live.Status.ClusterID).To(Equal(clusterID))
 		Expect(keysOf(claimsOf(ctx, again))).To(ConsistOf(keysOf(claims)), "the same claims, and no others")
@@ -151,15 +135,13 @@ var _ = Describe("A quorum that is deleted", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("is adopted only under its own cluster id, and never bootstrapped over", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		builder := testQuorum(ns, "q").voters(1)
-		mq := builder.create(ctx)
+		builder := newQuorum().voters(1)
+		_, mq := builder.start(ctx)
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		clusterID := live.Status.ClusterID
 		Expect(c.Delete(ctx, mq)).To(Succeed())
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
 
 		By("applying it with another cluster id")
 		builder.Spec.ClusterID = new("AAAAAAAAAAAAAAAAAAAAAQ")
@@ -176,21 +158,17 @@ var _ = Describe("A quorum that is deleted", func() {
 	}, SpecTimeout(time.Minute))
 
 	It("waits instead of bootstrapping when a cluster id is given and there are no PVCs", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q")
+		b := newQuorum()
 		b.Spec.ClusterID = new("AAAAAAAAAAAAAAAAAAAAAQ")
-		mq := b.create(ctx)
+		_, mq := b.start(ctx)
 		expectStalled(ctx, mq, v1alpha1.ReasonClaimsMissing)
 		Expect(claimsOf(ctx, mq)).To(BeEmpty())
 		Expect(podsOf(ctx, mq)).To(BeEmpty())
 	}, SpecTimeout(time.Minute))
 
 	It("deletes its PVCs if storage.whenDeleted is Delete", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1)
-		mq := b.create(ctx)
+		b := newQuorum().voters(1)
+		_, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 			q.Spec.Storage = &v1alpha1.StorageSpec{WhenDeleted: new(v1alpha1.Delete)}
@@ -200,38 +178,24 @@ var _ = Describe("A quorum that is deleted", func() {
 				g.Expect(metav1.IsControlledBy(&pvc, mq)).To(BeTrue())
 			}
 		}).WithContext(ctx).Should(Succeed())
-		Expect(c.Delete(ctx, mq)).To(Succeed())
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
-		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
+		deleteEverything(ctx, mq)
 	}, SpecTimeout(time.Minute))
 })
 
 var _ = Describe("A PVC that was restored or cloned", func() {
 	It("is not used as a voter's disk until a user accepts it", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1)
-		mq := b.create(ctx)
+		b := newQuorum().voters(1)
+		_, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
-		var claim corev1.PersistentVolumeClaim
-		for _, pvc := range claimsOf(ctx, mq) {
-			claim = pvc
-		}
+		claim := keysOf(claimsOf(ctx, mq))[0]
 		Expect(c.Delete(ctx, mq)).To(Succeed())
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
 		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
 
 		By("replacing the PVC by one with the same name and annotations, as a restore does")
-		Expect(c.Delete(ctx, &claim)).To(Succeed())
-		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
-		clone := &corev1.PersistentVolumeClaim{
-			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: claim.Name, Labels: claim.Labels, Annotations: claim.Annotations},
-			Spec:       claim.Spec,
-		}
-		clone.Spec.VolumeName = ""
-		Expect(c.Create(ctx, clone)).To(Succeed())
+		restore(ctx, mq)
 		again := b.create(ctx)
-		Expect(expectStalled(ctx, again, v1alpha1.ReasonIdentityConflict)).To(ContainSubstring(claim.Name))
+		Expect(expectStalled(ctx, again, v1alpha1.ReasonIdentityConflict)).To(ContainSubstring(claim))
 		Expect(podsOf(ctx, again)).To(BeEmpty())
 	}, SpecTimeout(time.Minute))
 })
@@ -248,9 +212,5 @@ var _ = Describe("A name", func() {
 })
 
 func keysOf[V any](m map[string]V) []string {
-	var keys []string
-	for k := range m {
-		keys = append(keys, k)
-	}
-	return keys
+	return slices.Collect(maps.Keys(m))
 }

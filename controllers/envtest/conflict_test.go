@@ -50,7 +50,7 @@ var _ = Describe("An object with a conflicting name", func() {
 			Expect(obj.GetResourceVersion()).To(Equal(version), "it was touched")
 
 			Expect(c.Delete(ctx, obj)).To(Succeed())
-			expectCurrent(ctx, mq)
+			Expect(expectCurrent(ctx, mq).Status.Summary.Voters).To(Equal("1/1"))
 			expectSteadyState(ctx, op, mq)
 		},
 		Entry("the identity record", func(ns string) client.Object {
@@ -70,16 +70,14 @@ var _ = Describe("An object with a conflicting name", func() {
 
 var _ = Describe("A paused quorum", func() {
 	It("gets no writes except its status, and is updated once when it is resumed", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(1).create(ctx)
+		op, mq := newQuorum().observers(1).start(ctx)
 		expectSteadyState(ctx, op, mq)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Paused = new(true) })
 		Expect(meta.IsStatusConditionTrue(expectCurrent(ctx, mq).Status.Conditions, v1alpha1.ConditionPaused)).To(BeTrue())
 
 		By("deleting a Pod, scaling, and changing the image")
 		before := versionsWithout(ctx, mq, "q-1000")
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-1000"}})).To(Succeed())
+		deletePod(ctx, mq, "q-1000")
 		scale(ctx, mq, 2)
 		change(ctx, mq, setImage(imageB))
 		Eventually(func() any { return membersOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(3))

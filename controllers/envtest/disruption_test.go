@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -23,21 +24,19 @@ func evict(ctx context.Context, key client.ObjectKey) error {
 	return c.SubResource("eviction").Create(ctx, pod, &policyv1.Eviction{})
 }
 
-func expectReplaced(ctx context.Context, mq *v1alpha1.MetadataQuorum, key client.ObjectKey, old corev1.Pod) {
+func expectReplaced(ctx context.Context, mq *v1alpha1.MetadataQuorum, key client.ObjectKey, old types.UID) {
 	GinkgoHelper()
 	Eventually(func(g Gomega) {
 		pod := membersOf(ctx, mq)[key.Name]
 		g.Expect(pod.UID).NotTo(BeEmpty())
-		g.Expect(pod.UID).NotTo(Equal(old.UID))
+		g.Expect(pod.UID).NotTo(Equal(old))
 		g.Expect(podReady(&pod)).To(BeTrue())
 	}).WithContext(ctx).Should(Succeed())
 }
 
 var _ = Describe("A disrupted quorum", func() {
 	It("allows only one of two concurrent voter evictions", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		old := membersOf(ctx, mq)
@@ -46,7 +45,7 @@ var _ = Describe("A disrupted quorum", func() {
 		Expect(evict(ctx, memberPod(mq, 0))).To(Succeed())
 		err := evict(ctx, memberPod(mq, 1))
 		Expect(apierrors.IsTooManyRequests(err)).To(BeTrue(), "the second eviction: %v", err)
-		expectReplaced(ctx, mq, memberPod(mq, 0), old["q-0"])
+		expectReplaced(ctx, mq, memberPod(mq, 0), old["q-0"].UID)
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-1", old["q-1"].UID))
 		expectCurrent(ctx, mq)
 		writes.expectAllKept(ctx, mq)
@@ -54,16 +53,14 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("hands off by itself when a user deletes the leader's Pod", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(1).create(ctx)
+		op, mq := newQuorum().observers(1).start(ctx)
 		before := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		key := memberPod(mq, int(before.Status.Leader.NodeID))
 		old := membersOf(ctx, mq)[key.Name]
 
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: key.Name}})).To(Succeed())
-		expectReplaced(ctx, mq, key, old)
+		deletePod(ctx, mq, key.Name)
+		expectReplaced(ctx, mq, key, old.UID)
 		after := expectCurrent(ctx, mq)
 		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch + 1))
 		Expect(after.Status.Leader.NodeID).NotTo(Equal(before.Status.Leader.NodeID))
@@ -73,9 +70,7 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("fails over when the leader's process is killed, and nothing is lost", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		before := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		uids := uidsOf(ctx, mq)
@@ -92,14 +87,12 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("recovers when all its Pods are deleted at once", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(1).create(ctx)
+		op, mq := newQuorum().observers(1).start(ctx)
 		before := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		for round := range 3 {
 			for name := range membersOf(ctx, mq) {
-				pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}
+				pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
 				Expect(client.IgnoreNotFound(c.Delete(ctx, pod, client.GracePeriodSeconds(0)))).To(Succeed())
 			}
 			Eventually(func(g Gomega) {
@@ -116,9 +109,7 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("is not reported as unavailable while its Pods are merely not ready", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		_, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		for id := range 3 {
@@ -134,18 +125,12 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("reports that its majority is down, and deletes nothing that could recover", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		uids := uidsOf(ctx, mq)
 		holdDown(mq, 0, 1)
-		Eventually(func(g Gomega) {
-			available := meta.FindStatusCondition(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionQuorumAvailable)
-			g.Expect(available.Status).To(Equal(metav1.ConditionFalse))
-			g.Expect(available.Reason).To(Equal(v1alpha1.ReasonNoMajorityReady))
-		}).WithContext(ctx).Should(Succeed())
+		expectUnavailable(ctx, mq, v1alpha1.ReasonNoMajorityReady)
 		Consistently(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(Equal(uids))
 		letGo(mq, 0, 1)
 		expectCurrent(ctx, mq)
@@ -156,9 +141,7 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("reports full disks, and resumes when a majority has free space (ST-02)", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		uids := uidsOf(ctx, mq)
@@ -200,26 +183,24 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("reports that a majority of its disks is lost, and leaves the survivor alone (ST-23)", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept by the survivor")
 		survivor := uidsOf(ctx, mq)["q-2"]
 		for _, m := range live.Status.Members[:2] {
-			Expect(c.Delete(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: m.Claim}})).To(Succeed())
-			Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: m.Pod}})).To(Succeed())
+			deleteClaim(ctx, mq.Namespace, m.Claim)
+			deletePod(ctx, mq, m.Pod)
 		}
 		expectUnavailable(ctx, mq, v1alpha1.ReasonMajorityLost)
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
 		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonMajorityLost) }).WithContext(ctx).ShouldNot(BeEmpty())
 
 		By("waiting until the last voter, which may just have been elected, notices that it has no majority")
-		Eventually(func() any { return pollMembers(ctx, ns, "q").leader }).WithContext(ctx).Should(BeNil())
+		Eventually(func() any { return pollMembers(ctx, mq.Namespace, "q").leader }).WithContext(ctx).Should(BeNil())
 		lost := keysOf(claimsOf(ctx, mq))
 		Consistently(func(g Gomega) {
 			g.Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(lost), "no lost disk is replaced")
-			g.Expect(pollMembers(ctx, ns, "q").leader).To(BeNil(), "the empty ones are no quorum")
+			g.Expect(pollMembers(ctx, mq.Namespace, "q").leader).To(BeNil(), "the empty ones are no quorum")
 		}).WithContext(ctx).WithTimeout(3 * time.Second).Should(Succeed())
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-2", survivor))
 		Expect(claimsOf(ctx, mq)).To(HaveKey(live.Status.Members[2].Claim))
@@ -227,9 +208,7 @@ var _ = Describe("A disrupted quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("replaces Pods that have failed permanently", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		key := memberPod(mq, 1)
 		old := membersOf(ctx, mq)[key.Name]
@@ -239,15 +218,13 @@ var _ = Describe("A disrupted quorum", func() {
 		failed.Status.Phase, failed.Status.Reason = corev1.PodFailed, "Evicted"
 		failed.Status.Conditions = nil
 		Expect(c.Status().Patch(ctx, failed, client.MergeFrom(&old))).To(Succeed())
-		expectReplaced(ctx, mq, key, old)
+		expectReplaced(ctx, mq, key, old.UID)
 		expectCurrent(ctx, mq)
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
 	It("delays a rolling update while a voter is down, and says why", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		holdDown(mq, 2)

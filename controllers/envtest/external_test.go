@@ -29,9 +29,7 @@ import (
 
 var _ = Describe("Clients outside the cluster", func() {
 	It("connect through node ports and load balancers, whose addresses can change without a restart", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		inside := startAppender(ctx, mq)
 		set := func(e *v1alpha1.ExternalSpec) {
@@ -41,8 +39,8 @@ var _ = Describe("Clients outside the cluster", func() {
 		By("enabling node ports, which takes one rolling update")
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort, Annotations: map[string]string{"dns": "q-{member}"}})
 		appendFromOutside(ctx, expectCurrent(ctx, mq))
-		Expect(externalServices(ctx, ns)).To(HaveLen(4))
-		Expect(externalServices(ctx, ns)[1].Annotations).To(HaveKeyWithValue("dns", "q-1"))
+		Expect(externalServices(ctx, mq.Namespace)).To(HaveLen(4))
+		Expect(externalServices(ctx, mq.Namespace)[1].Annotations).To(HaveKeyWithValue("dns", "q-1"))
 		inside.Close()
 		Expect(inside.Err()).NotTo(HaveOccurred())
 		pods := uidsOf(ctx, mq)
@@ -54,8 +52,8 @@ var _ = Describe("Clients outside the cluster", func() {
 			assignLoadBalancers(ctx, mq, format)
 			appendFromOutside(ctx, expectCurrent(ctx, mq))
 		}
-		Expect(externalServices(ctx, ns)[1].Annotations).NotTo(HaveKey("dns"))
-		Expect(externalServices(ctx, ns)[1].Spec.Ports).To(HaveLen(1))
+		Expect(externalServices(ctx, mq.Namespace)[1].Annotations).NotTo(HaveKey("dns"))
+		Expect(externalServices(ctx, mq.Namespace)[1].Spec.Ports).To(HaveLen(1))
 		Expect(uidsOf(ctx, mq)).To(Equal(pods))
 		expectSteadyState(ctx, op, mq)
 
@@ -64,7 +62,7 @@ var _ = Describe("Clients outside the cluster", func() {
 			q.Spec.External.AllocateLoadBalancerNodePorts, q.Spec.External.SourceRanges = new(false), []string{"2001:db8::/32"}
 		})
 		expectCurrent(ctx, mq)
-		for _, s := range externalServices(ctx, ns) {
+		for _, s := range externalServices(ctx, mq.Namespace) {
 			Expect(s.Spec.Ports[0].NodePort).To(BeZero())
 			Expect(s.Spec.LoadBalancerSourceRanges).To(ConsistOf("2001:db8::/32", "0.0.0.0/32"), "the cluster's own family must not stay open")
 		}
@@ -72,7 +70,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		By("disabling external access")
 		set(nil)
 		Expect(expectCurrent(ctx, mq).Status.External).To(BeNil())
-		Expect(externalServices(ctx, ns)).To(BeEmpty())
+		Expect(externalServices(ctx, mq.Namespace)).To(BeEmpty())
 	})
 
 	It("get a route for each member, and the status shows the Gateway's rejections", long, func(ctx SpecContext) {

@@ -139,6 +139,9 @@ func testQuorum(ns, name string) *quorumBuilder {
 	return b
 }
 
+// newQuorum returns a quorum named q, for start.
+func newQuorum() *quorumBuilder { return testQuorum("", "q") }
+
 func (b *quorumBuilder) voters(n int32) *quorumBuilder {
 	b.Spec.Voters = &v1alpha1.VotersSpec{Replicas: new(n)}
 	return b
@@ -160,6 +163,13 @@ func (b *quorumBuilder) create(ctx context.Context) *v1alpha1.MetadataQuorum {
 	mq := b.DeepCopy()
 	Expect(c.Create(ctx, mq)).To(Succeed())
 	return mq
+}
+
+// start creates the quorum in a new namespace that has its own operator.
+func (b *quorumBuilder) start(ctx context.Context) (*operator, *v1alpha1.MetadataQuorum) {
+	GinkgoHelper()
+	b.Namespace = newNamespace(ctx)
+	return startOperator(ctx, b.Namespace), b.create(ctx)
 }
 
 // change edits the spec, as a user would.

@@ -15,13 +15,11 @@ import (
 
 var _ = Describe("An identity record that a user has damaged", func() {
 	It("is reported, restarts no member, and is rebuilt from the PVCs when it is deleted", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		clusterID := expectCurrent(ctx, mq).Status.ClusterID
 		appendOne(ctx, mq, "kept")
 		pods := membersOf(ctx, mq)
-		record := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-identity"}}
+		record := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "q-identity"}}
 
 		By("breaking its seal")
 		broken := client.RawPatch("application/merge-patch+json", []byte(`{"metadata":{"annotations":{"`+v1alpha1.AnnotationSeal+`":"broken"}}}`))

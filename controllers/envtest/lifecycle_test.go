@@ -13,9 +13,7 @@ import (
 )
 
 var _ = It("A quorum hibernates without a warning, and resumes with all its records", func(ctx SpecContext) {
-	ns := newNamespace(ctx)
-	op := startOperator(ctx, ns)
-	mq := testQuorum(ns, "q").observers(1).mode(v1alpha1.ModeMixed).create(ctx)
+	op, mq := newQuorum().observers(1).mode(v1alpha1.ModeMixed).start(ctx)
 	expectCurrent(ctx, mq)
 	appendOne(ctx, mq, "before")
 	claims := claimsOf(ctx, mq)
@@ -37,9 +35,7 @@ var _ = It("A quorum hibernates without a warning, and resumes with all its reco
 }, SpecTimeout(4*time.Minute))
 
 var _ = It("Another StorageClass gives an event, and with storage.migrate all members move to it", long, func(ctx SpecContext) {
-	ns := newNamespace(ctx)
-	startOperator(ctx, ns)
-	mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)
+	_, mq := newQuorum().voters(1).observers(1).start(ctx)
 	expectCurrent(ctx, mq)
 	writes, uids := startAppender(ctx, mq), uidsOf(ctx, mq)
 

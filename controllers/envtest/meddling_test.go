@@ -61,11 +61,9 @@ var _ = Describe("A manual change", func() {
 	const off = `{"kraft-operator.io/quorum":null}`
 
 	It("of labels is reverted, and nothing is replaced", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1).observers(1)
+		b := newQuorum().voters(1).observers(1)
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}
-		mq := b.create(ctx)
+		op, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
 		before, claims := labelsByUID(ctx, mq), claimObjects(ctx, mq)
 		for _, labels := range []string{
@@ -98,9 +96,7 @@ var _ = Describe("A manual change", func() {
 	}, SpecTimeout(3*time.Minute))
 
 	It("of a PVC's label does not make it a lost disk, even while its voter is down", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		away := expectCurrent(ctx, mq).Status.Members[(refreshed(ctx, mq).Status.Leader.NodeID+1)%3]
 		claims := claimObjects(ctx, mq)
 		op.stop()
@@ -109,7 +105,7 @@ var _ = Describe("A manual change", func() {
 		Expect(c.Delete(ctx, &pod)).To(Succeed())
 		Eventually(func() any { return membersOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(2))
 
-		op = startOperator(ctx, ns)
+		op = startOperator(ctx, mq.Namespace)
 		Eventually(func() any { return membersOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(3))
 		expectCurrent(ctx, mq)
 		Expect(claimsOf(ctx, mq)).To(And(HaveLen(len(claims)), HaveKey(away.Claim)))
@@ -117,15 +113,13 @@ var _ = Describe("A manual change", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("of the newest revision's label does not bring an older image back", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).create(ctx)
+		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		change(ctx, mq, setImage(imageB))
 		expectRolled(ctx, mq, imageB)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Image = nil })
 		newest, before := expectCurrent(ctx, mq).Status.Revision, labelsByUID(ctx, mq)
-		label(ctx, &appsv1.ControllerRevision{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: newest}}, off)
+		label(ctx, &appsv1.ControllerRevision{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: newest}}, off)
 		Eventually(func(g Gomega) {
 			g.Expect(refreshed(ctx, mq).Status.Image).To(Equal(imageB))
 			g.Expect(labelsByUID(ctx, mq)).To(Equal(before))
@@ -133,17 +127,15 @@ var _ = Describe("A manual change", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("of a Service or a PDB is reverted, even if a plain apply would be rejected", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1)
+		b := newQuorum().voters(1)
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}
-		mq := b.create(ctx)
+		op, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
 		undone := func(obj client.Object, name, patch string, spec func() any) {
 			GinkgoHelper()
 			By(name + " " + patch)
 			read := func() any {
-				Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: name}, obj)).To(Succeed())
+				Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: name}, obj)).To(Succeed())
 				return spec()
 			}
 			before := read()
@@ -161,7 +153,7 @@ var _ = Describe("A manual change", func() {
 			}
 			return []any{byName, service.Spec.Type}
 		}
-		Expect(c.Patch(ctx, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-bootstrap"}},
+		Expect(c.Patch(ctx, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "q-bootstrap"}},
 			client.RawPatch(types.JSONPatchType, []byte("["+set("ports/-", `{"name":"theirs","port":80}`)+"]")))).To(Succeed())
 		for _, name := range []string{"q-bootstrap", "q-peers", "q-external-0"} {
 			for _, patch := range []string{

@@ -20,16 +20,14 @@ import (
 
 var _ = Describe("A corrected spec", long, func() {
 	It("starts a new quorum whose StorageClass did not exist, but never one that has lost its disks", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q").image("quorum.test/quorum:typo")
+		b := newQuorum().image("quorum.test/quorum:typo")
 		b.Spec.Storage = &v1alpha1.StorageSpec{StorageClassName: new(podrunner.MissingClass)}
-		mq := b.create(ctx)
+		op, mq := b.start(ctx)
 		expectMissingClass(ctx, mq)
 
 		By("deleting the pending PVCs")
 		before := claimsOf(ctx, mq)
-		Expect(c.DeleteAllOf(ctx, &corev1.PersistentVolumeClaim{}, client.InNamespace(ns))).To(Succeed())
+		Expect(c.DeleteAllOf(ctx, &corev1.PersistentVolumeClaim{}, client.InNamespace(mq.Namespace))).To(Succeed())
 		Eventually(func(g Gomega) {
 			claims := claimsOf(ctx, mq)
 			g.Expect(claims).To(HaveLen(3))
@@ -54,14 +52,14 @@ var _ = Describe("A corrected spec", long, func() {
 
 		By("deleting all PVCs and Pods")
 		op.stop()
-		Expect(c.DeleteAllOf(ctx, &corev1.PersistentVolumeClaim{}, client.InNamespace(ns))).To(Succeed())
-		Expect(c.DeleteAllOf(ctx, &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(0))).To(Succeed())
+		Expect(c.DeleteAllOf(ctx, &corev1.PersistentVolumeClaim{}, client.InNamespace(mq.Namespace))).To(Succeed())
+		Expect(c.DeleteAllOf(ctx, &corev1.Pod{}, client.InNamespace(mq.Namespace), client.GracePeriodSeconds(0))).To(Succeed())
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
-		startOperator(ctx, ns)
+		startOperator(ctx, mq.Namespace)
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
 
 		By("deleting the identity record too")
-		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-identity"}})).To(Succeed())
+		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "q-identity"}})).To(Succeed())
 		expectStalled(ctx, mq, v1alpha1.ReasonClaimsMissing)
 		Consistently(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(BeEmpty())
 	}, SpecTimeout(4*time.Minute))

@@ -4,8 +4,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -26,26 +24,13 @@ var _ = It("A voter whose node is lost with its local disk gets a new disk after
 	old := memberStatusOf(live, victim)
 
 	By("binding the PVC to a local volume")
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: ns, Labels: map[string]string{corev1.LabelHostname: ns}}}
-	Expect(c.Create(ctx, node)).To(Succeed())
-	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: ns}, Spec: corev1.PersistentVolumeSpec{
-		Capacity:               corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")},
-		AccessModes:            []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
-		PersistentVolumeSource: corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: "/mnt/disk"}},
-		NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
-			MatchExpressions: []corev1.NodeSelectorRequirement{{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{ns}}},
-		}}}},
-	}}
-	Expect(c.Create(ctx, volume)).To(Succeed())
 	claim := claimsOf(ctx, mq)[old.Claim]
-	unbound := claim.DeepCopy()
-	claim.Spec.VolumeName = volume.Name
-	Expect(c.Patch(ctx, &claim, client.MergeFrom(unbound))).To(Succeed())
+	node := pinToNode(ctx, claim, corev1.NodeSpec{})
 
 	By("deleting the Node, and its Pod as Kubernetes would")
 	runner.StrandClaim(client.ObjectKeyFromObject(&claim))
 	Expect(c.Delete(ctx, node)).To(Succeed())
-	Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: old.Pod}}, client.GracePeriodSeconds(0))).To(Succeed())
+	deletePod(ctx, mq, old.Pod, client.GracePeriodSeconds(0))
 	Eventually(func() []corev1.PodCondition { return membersOf(ctx, mq)[old.Pod].Status.Conditions }).
 		WithContext(ctx).Should(ContainElement(HaveField("Reason", corev1.PodReasonUnschedulable)))
 

@@ -35,9 +35,7 @@ func observersReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, want strin
 
 var _ = Describe("Observers", func() {
 	It("are scaled through /scale without affecting other members", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		before := expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 
@@ -80,11 +78,9 @@ var _ = Describe("Observers", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("have their PVCs deleted if whenScaled is Delete", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1).observers(1)
+		b := newQuorum().voters(1).observers(1)
 		b.Spec.Storage = &v1alpha1.StorageSpec{WhenScaled: new(v1alpha1.Delete)}
-		mq := b.create(ctx)
+		_, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
 		scale(ctx, mq, 0)
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
@@ -138,13 +134,11 @@ var _ = Describe("Observers", func() {
 	}, SpecTimeout(time.Minute))
 
 	It("never change what the PDBs protect", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		_, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		budget := func(name string) policyv1.PodDisruptionBudgetSpec {
 			var pdb policyv1.PodDisruptionBudget
-			Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: name}, &pdb)).To(Succeed())
+			Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: name}, &pdb)).To(Succeed())
 			Expect(pdb.Spec.MaxUnavailable).To(BeNil())
 			Expect(*pdb.Spec.UnhealthyPodEvictionPolicy).To(Equal(policyv1.AlwaysAllow))
 			return pdb.Spec

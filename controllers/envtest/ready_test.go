@@ -228,9 +228,7 @@ var _ = Describe("Ready", func() {
 	}, SpecTimeout(5*time.Minute), slow)
 
 	It("waits for a new security mode and for a new user, and stalls without a password", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).create(ctx)
+		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		plaintext := uidsOf(ctx, mq)
 
@@ -247,7 +245,7 @@ var _ = Describe("Ready", func() {
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidSecret)).To(ContainSubstring("Secret ops"))
 		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonInvalidSecret) }).WithContext(ctx).ShouldNot(BeEmpty())
 		Expect(c.Create(ctx, &corev1.Secret{
-			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ops"}, StringData: map[string]string{"password": "correct-horse"},
+			ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "ops"}, StringData: map[string]string{"password": "correct-horse"},
 		})).To(Succeed())
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(4*time.Minute))

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -29,7 +28,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		for _, m := range live.Status.Members {
 			if m.NodeID != left {
 				deleteClaim(ctx, ns, m.Claim)
-				Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: m.Pod}})).To(Succeed())
+				deletePod(ctx, mq, m.Pod)
 			}
 		}
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)).To(ContainSubstring("install the kind"))
@@ -58,20 +57,18 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 	}, SpecTimeout(5*time.Minute))
 
 	It("continues from an observer's disk if no other is left", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)
+		op, mq := newQuorum().voters(1).observers(1).start(ctx)
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		Eventually(func(g Gomega) {
-			q := pollMembers(ctx, ns, "q")
+			q := pollMembers(ctx, mq.Namespace, "q")
 			g.Expect(q.members).To(HaveLen(2))
 			g.Expect(q.members[0].LogEndOffset).To(Equal(q.members[1].LogEndOffset))
 		}).WithContext(ctx).Should(Succeed())
-		deleteClaim(ctx, ns, live.Status.Members[0].Claim)
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-0"}})).To(Succeed())
+		deleteClaim(ctx, mq.Namespace, live.Status.Members[0].Claim)
+		deletePod(ctx, mq, "q-0")
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
-		request := &v1alpha1.QuorumRecovery{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "back"}, Spec: v1alpha1.QuorumRecoverySpec{QuorumName: "q"}}
+		request := &v1alpha1.QuorumRecovery{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "back"}, Spec: v1alpha1.QuorumRecoverySpec{QuorumName: "q"}}
 		Expect(c.Create(ctx, request)).To(Succeed())
 		acceptVerdict(ctx, mq, request)
 		Expect(request.Status.Verdict.NodeID).To(BeEquivalentTo(1000))

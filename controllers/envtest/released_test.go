@@ -11,7 +11,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -120,9 +119,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 
 var _ = Describe("The released operator", func() {
 	It("manages and updates a quorum that had five voters and lost a disk, after a downgrade", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		scaleVoters(ctx, mq, 5)
@@ -130,20 +127,20 @@ var _ = Describe("The released operator", func() {
 		scaleVoters(ctx, mq, 3)
 		live := expectVoters(ctx, mq, 0, 1, 2)
 		lost := memberStatusOf(live, (live.Status.Leader.NodeID+1)%3)
-		deleteClaim(ctx, ns, lost.Claim)
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lost.Pod}})).To(Succeed())
+		deleteClaim(ctx, mq.Namespace, lost.Claim)
+		deletePod(ctx, mq, lost.Pod)
 		Eventually(func() []string { return eventsOf(ctx, mq, "VoterReplaced") }).WithContext(ctx).WithTimeout(time.Minute).Should(HaveLen(1))
 		expectVoters(ctx, mq, 0, 1, 2)
 		op.stop()
 		uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))
 
 		By("downgrading, with an edit that shows when the old operator has reconciled")
-		stop := startReleasedOperator(ctx, ns, release010)
+		stop := startReleasedOperator(ctx, mq.Namespace, release010)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
 		before := expectVoters(ctx, mq, 0, 1, 2)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		var budget policyv1.PodDisruptionBudget
-		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &budget)).To(Succeed())
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: "q-voters"}, &budget)).To(Succeed())
 		Expect(budget.Spec.MinAvailable).To(HaveValue(Equal(intstr.FromInt32(2))))
 
 		change(ctx, mq, setImage(imageB))
@@ -152,7 +149,7 @@ var _ = Describe("The released operator", func() {
 		uids = uidsOf(ctx, mq)
 
 		By("upgrading again")
-		op = startOperator(ctx, ns)
+		op = startOperator(ctx, mq.Namespace)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(0)) })
 		expectVoters(ctx, mq, 0, 1, 2)
 		expectSteadyState(ctx, op, mq)

@@ -101,12 +101,10 @@ func eventsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) [
 
 var _ = Describe("A rolling upgrade", func() {
 	It("replaces every member with one handoff and one election, and no write is lost", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(2).create(ctx)
+		op, mq := newQuorum().observers(2).start(ctx)
 		before := expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
-		expectUntouched := watchSpecs(ctx, ns)
+		expectUntouched := watchSpecs(ctx, mq.Namespace)
 		writes := startAppender(ctx, mq)
 
 		change(ctx, mq, setImage(imageB))
@@ -129,9 +127,7 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(3*time.Minute))
 
 	It("also needs only one election with five voters", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(5).create(ctx)
+		op, mq := newQuorum().voters(5).start(ctx)
 		before := expectCurrent(ctx, mq)
 		change(ctx, mq, setImage(imageB))
 		after := expectRolled(ctx, mq, imageB)
@@ -140,9 +136,7 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("switches to a newer image at once, and rolls back without rendering again", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").image(imageA).create(ctx)
+		op, mq := newQuorum().image(imageA).start(ctx)
 		before := expectCurrent(ctx, mq)
 		change(ctx, mq, setImage(imageB))
 		Eventually(func() int { return len(updated(ctx, mq, imageB)) }).WithContext(ctx).
@@ -154,9 +148,7 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("restarts every member once when restartedAt asks for it", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(1).create(ctx)
+		op, mq := newQuorum().observers(1).start(ctx)
 		before := expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 
@@ -182,9 +174,7 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(3*time.Minute))
 
 	It("updates a single voter, which is unavailable meanwhile", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).create(ctx)
+		op, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		change(ctx, mq, setImage(imageB))
@@ -256,13 +246,9 @@ var _ = Describe("A rolling upgrade", func() {
 		Expect(refreshed(ctx, mq).Status.Image).To(Equal(imageA))
 
 		By("recreating a deleted Pod from the stored revision")
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-1000"}})).To(Succeed())
-		Eventually(func(g Gomega) {
-			pod := membersOf(ctx, mq)["q-1000"]
-			g.Expect(pod.UID).NotTo(BeEmpty())
-			g.Expect(pod.UID).NotTo(Equal(uids["q-1000"]))
-			g.Expect(pod.Spec.Containers[0].Image).To(Equal(imageA))
-		}).WithContext(ctx).Should(Succeed())
+		deletePod(ctx, mq, "q-1000")
+		expectReplaced(ctx, mq, memberPod(mq, 1000), uids["q-1000"])
+		Expect(updated(ctx, mq, imageA)).To(HaveKey("q-1000"))
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
@@ -281,9 +267,7 @@ var _ = Describe("A rolling upgrade", func() {
 	It("stops at the first member that cannot start, says why, and continues with a corrected spec", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:doesnotexist"
 		runner.BreakImage(broken, true)
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		before := expectCurrent(ctx, mq)
 		change(ctx, mq, setImage(broken))
 
@@ -307,9 +291,7 @@ var _ = Describe("A rolling upgrade", func() {
 	It("repairs a quorum that a bad spec has broken, and restarts healthy members last", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:neverbuilt"
 		runner.BreakImage(broken, true)
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").image(broken).create(ctx)
+		op, mq := newQuorum().image(broken).start(ctx)
 		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			g.Expect(describe(ctx, live)).To(ContainSubstring("ImagePullBackOff"))
 		})
@@ -319,9 +301,7 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("does not start if the API server would reject the new Pods", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		for _, template := range []string{
@@ -351,15 +331,13 @@ var _ = Describe("A rolling upgrade", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	DescribeTable("completes under a quota without a spare Pod", func(ctx SpecContext, observers, refused int32) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(observers).create(ctx)
+		_, mq := newQuorum().observers(observers).start(ctx)
 		expectCurrent(ctx, mq)
 		room := 3 + int(observers)
 		pods := func(n int) corev1.ResourceList {
 			return corev1.ResourceList{corev1.ResourcePods: *resource.NewQuantity(int64(n), resource.DecimalSI)}
 		}
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(room)}}
+		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(room)}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
 		var counted time.Time
 		recount := func(g Gomega) { // the API server enforces the quota, but the controller that releases quota does not run here
@@ -374,7 +352,7 @@ var _ = Describe("A rolling upgrade", func() {
 		}
 		Eventually(func(g Gomega) {
 			recount(g)
-			another := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "another"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
+			another := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "another"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
 			g.Expect(c.Create(ctx, another, client.DryRunAll)).To(MatchError(ContainSubstring("exceeded quota")))
 		}).WithContext(ctx).Should(Succeed())
 

@@ -126,16 +126,14 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 	}, SpecTimeout(5*time.Minute))
 
 	It("is recovered, gets more voters, and is deleted and applied again", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1).observers(1).mode(v1alpha1.ModeTLS)
-		mq := b.create(ctx)
+		b := newQuorum().voters(1).observers(1).mode(v1alpha1.ModeTLS)
+		_, mq := b.start(ctx)
 		lost := expectCurrent(ctx, mq).Status.Members[0]
 		first := loginOf(mq)
-		deleteClaim(ctx, ns, lost.Claim)
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lost.Pod}})).To(Succeed())
+		deleteClaim(ctx, mq.Namespace, lost.Claim)
+		deletePod(ctx, mq, lost.Pod)
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
-		request := &v1alpha1.QuorumRecovery{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "back"}, Spec: v1alpha1.QuorumRecoverySpec{QuorumName: "q"}}
+		request := &v1alpha1.QuorumRecovery{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "back"}, Spec: v1alpha1.QuorumRecoverySpec{QuorumName: "q"}}
 		Expect(c.Create(ctx, request)).To(Succeed())
 		acceptVerdict(ctx, mq, request) // the observer's disk, which needs a voter's certificate now
 		expectVoters(ctx, mq, 0)
@@ -143,13 +141,13 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		scaleVoters(ctx, mq, 3)
 		expectVoters(ctx, mq, 0, 1, 2)
 		scaleVoters(ctx, mq, 1)
-		Eventually(func() []string { return keysOf(versions(ctx, ns)) }).WithContext(ctx).WithTimeout(time.Minute).WithPolling(time.Second).
+		Eventually(func() []string { return keysOf(versions(ctx, mq.Namespace)) }).WithContext(ctx).WithTimeout(time.Minute).WithPolling(time.Second).
 			ShouldNot(ContainElement(MatchRegexp(`Secret q-member-[12]$`)))
 
 		Expect(c.Delete(ctx, mq)).To(Succeed())
 		mq = b.create(ctx)
 		Eventually(func(g Gomega) {
-			g.Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+			g.Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
 			g.Expect(kstatus(refreshed(ctx, mq))).To(Equal("Current"))
 		}).WithContext(ctx).WithTimeout(time.Minute).WithPolling(time.Second).Should(Succeed())
 		Expect(ping(ctx, mq, first...)).To(Succeed(), "with the first password and ca.crt")
@@ -174,11 +172,11 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonNameConflict)).To(ContainSubstring("q-authority"))
 		pod := membersOf(ctx, mq)["q-0"]
 		Expect(c.Delete(ctx, &pod)).To(Succeed())
-		expectReplaced(ctx, mq, memberPod(mq, 0), pod)
+		expectReplaced(ctx, mq, memberPod(mq, 0), pod.UID)
 		appendOne(ctx, mq, "in plain")
 
 		By("checking that a member whose Pod could not be rescheduled is not restarted for its Secret")
-		node := pinToCordonedNode(ctx, claimsOf(ctx, mq)[resources.ClaimOf(&pod)])
+		node := pinToNode(ctx, claimsOf(ctx, mq)[resources.ClaimOf(&pod)], corev1.NodeSpec{Unschedulable: true})
 		Expect(c.Delete(ctx, foreign)).To(Succeed())
 		expectStalled(ctx, mq, v1alpha1.ReasonNodeCordoned)
 		Expect(c.Patch(ctx, node, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"unschedulable":false}}`)))).To(Succeed())
@@ -189,16 +187,16 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		expectSecured(ctx, mq, v1alpha1.ReasonForbidden)
 		pod = membersOf(ctx, mq)["q-0"]
 		Expect(c.Status().Patch(ctx, &pod, client.RawPatch(types.MergePatchType, []byte(`{"status":{"phase":"Failed"}}`)))).To(Succeed())
-		expectReplaced(ctx, mq, memberPod(mq, 0), pod)
+		expectReplaced(ctx, mq, memberPod(mq, 0), pod.UID)
 		appendOne(ctx, refreshed(ctx, mq), "by TLS again")
 	}, SpecTimeout(3*time.Minute))
 })
 
-// pinToCordonedNode binds a PVC to a local volume on a cordoned node.
-func pinToCordonedNode(ctx context.Context, claim corev1.PersistentVolumeClaim) *corev1.Node {
+// pinToNode binds a PVC to a local volume on a new Node.
+func pinToNode(ctx context.Context, claim corev1.PersistentVolumeClaim, spec corev1.NodeSpec) *corev1.Node {
 	GinkgoHelper()
-	name := claim.Name
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}, Spec: corev1.NodeSpec{Unschedulable: true}}
+	name := claim.Namespace + "-" + claim.Name
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}, Spec: spec}
 	volume := &corev1.PersistentVolume{}
 	Expect(yaml.UnmarshalStrict(fmt.Appendf(nil, `{metadata: {name: %s}, spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], local: {path: /data},
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[1]s]}]}]}}}}`, name), volume)).To(Succeed())

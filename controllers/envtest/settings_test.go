@@ -26,11 +26,6 @@ import (
 )
 
 var _ = Describe("Settings of the spec", func() {
-	patchSpec := func(ctx context.Context, mq *v1alpha1.MetadataQuorum, spec string) {
-		GinkgoHelper()
-		Expect(c.Patch(ctx, mq.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":`+spec+`}`)))).To(Succeed())
-	}
-
 	It("name the topic and configure members, and a mistake restarts none", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
@@ -42,11 +37,11 @@ var _ = Describe("Settings of the spec", func() {
 		Expect(cl.ProduceSync(ctx, &kgo.Record{Topic: "flags", Key: []byte("k")}).FirstErr()).To(Succeed())
 		before := uidsOf(ctx, mq)
 
-		patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":"json"}}}`)
+		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":"json"}}}`)).To(Succeed())
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidConfig)).To(ContainSubstring("spec.observers.config: unknown key log.formt"))
 		Expect(uidsOf(ctx, mq)).To(Equal(before))
 
-		patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":null,"log.format":"json","max.connections":5000}}}`)
+		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":null,"log.format":"json","max.connections":5000}}}`)).To(Succeed())
 		expectCurrent(ctx, mq)
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", before["q-0"]))
 		Expect(runner.Log(memberPod(mq, 1000))).To(ContainSubstring(`"level":"INFO"`))
@@ -60,7 +55,7 @@ var _ = Describe("Settings of the spec", func() {
 		Eventually(func() any {
 			reader.PollFetches(nil) //nolint:staticcheck // a nil context makes the poll return immediately
 			nudge++                 // without another change, the number of readers is only written every 30 seconds
-			patchSpec(ctx, mq, fmt.Sprintf(`{"rollout":{"memberTimeout":"%dm"}}`, 10+nudge))
+			Expect(patchSpec(ctx, mq, fmt.Sprintf(`{"rollout":{"memberTimeout":"%dm"}}`, 10+nudge))).To(Succeed())
 			return refreshed(ctx, mq).Status.Members[1].Readers
 		}).WithContext(ctx).WithPolling(500 * time.Millisecond).Should(HaveValue(BeEquivalentTo(1)))
 	})
@@ -75,7 +70,7 @@ var _ = Describe("Settings of the spec", func() {
 		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
 		pods := uidsOf(ctx, mq)
 		set := func(metadata string) {
-			patchSpec(ctx, mq, fmt.Sprintf(`{"storage":%s,"services":%[1]s,"security":{"userSecrets":%[1]s}}`, metadata))
+			Expect(patchSpec(ctx, mq, fmt.Sprintf(`{"storage":%s,"services":%[1]s,"security":{"userSecrets":%[1]s}}`, metadata))).To(Succeed())
 			expectCurrent(ctx, mq)
 		}
 		teams := func() (values []string) {
@@ -105,19 +100,17 @@ var _ = Describe("Settings of the spec", func() {
 	})
 
 	It("give clients a certificate of another CA, and renew it without a restart", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		b := testQuorum(ns, "q").voters(1).observers(1).mode(v1alpha1.ModeTLS)
+		b := newQuorum().voters(1).observers(1).mode(v1alpha1.ModeTLS)
 		b.Spec.Security.ServerCertificateSecretName = new("company")
-		mq := b.create(ctx)
+		_, mq := b.start(ctx)
 		Eventually(func() any { return refreshed(ctx, mq).Status.Conditions }).WithContext(ctx).Should(
 			ContainElement(HaveField("Message", ContainSubstring("waiting for Secret company"))))
-		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "company"}, Type: corev1.SecretTypeTLS}
+		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "company"}, Type: corev1.SecretTypeTLS}
 		var pods map[string]types.UID
 		for round := range 2 {
 			ca, err := identity.NewAuthority("company", time.Now())
 			Expect(err).NotTo(HaveOccurred())
-			hosts := []string{"*.q-peers." + ns + ".svc", "192.0.2.1"}
+			hosts := []string{"*.q-peers." + mq.Namespace + ".svc", "192.0.2.1"}
 			text, err := ca.Sign(identity.Name{Cluster: "company", Kind: identity.Voter}, hosts, time.Now())
 			Expect(err).NotTo(HaveOccurred())
 			key, certificate := identity.SplitKeyPair(text)

@@ -1,13 +1,13 @@
 package envtest_test
 
 import (
-	"encoding/json"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 
@@ -19,7 +19,7 @@ import (
 func custom(ns, name, spec string) *unstructured.Unstructured {
 	u := &unstructured.Unstructured{Object: map[string]any{}}
 	parsed := map[string]any{}
-	Expect(json.Unmarshal([]byte(spec), &parsed)).To(Succeed())
+	Expect(yaml.Unmarshal([]byte(spec), &parsed)).To(Succeed())
 	u.Object["spec"] = parsed
 	u.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("MetadataQuorum"))
 	u.SetNamespace(ns)

@@ -74,9 +74,7 @@ func exposedToArgoCD(application string, claims map[string]corev1.PersistentVolu
 
 var _ = Describe("Tools that delete and restore", func() {
 	It("find no PVC to prune, and PVCs of earlier operators get the same protection", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)
+		op, mq := newQuorum().voters(1).observers(1).start(ctx)
 		expectCurrent(ctx, mq)
 		Expect(exposedToArgoCD("q", claimsOf(ctx, mq))).To(BeEmpty())
 
@@ -100,10 +98,8 @@ var _ = Describe("Tools that delete and restore", func() {
 	}, SpecTimeout(time.Minute))
 
 	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q").observers(1)
-		mq := b.create(ctx)
+		b := newQuorum().observers(1)
+		op, mq := b.start(ctx)
 		before := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		uids := uidsOf(ctx, mq)
@@ -122,14 +118,12 @@ var _ = Describe("Tools that delete and restore", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q").observers(1)
-		mq := b.create(ctx)
+		b := newQuorum().observers(1)
+		op, mq := b.start(ctx)
 		before := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		Expect(c.Delete(ctx, mq)).To(Succeed())
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
 		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
 
 		By("deleting the PVCs, and restoring them with their volumes under new UIDs")
@@ -139,7 +133,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		Expect(podsOf(ctx, again)).To(BeEmpty())
 
 		By("following the condition's instructions")
-		Expect(message).To(ContainSubstring("kubectl annotate pvc -n " + ns + " -l kraft-operator.io/quorum=q kraft-operator.io/accept-restored=true"))
+		Expect(message).To(ContainSubstring("kubectl annotate pvc -n " + mq.Namespace + " -l kraft-operator.io/quorum=q kraft-operator.io/accept-restored=true"))
 		for _, pvc := range claimsOf(ctx, again) {
 			patch := client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"kraft-operator.io/accept-restored":"true"}}}`))
 			Expect(c.Patch(ctx, &pvc, patch)).To(Succeed())

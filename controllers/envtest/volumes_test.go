@@ -3,7 +3,6 @@ package envtest_test
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/controllers"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -91,10 +89,8 @@ var _ = Describe("Volumes", func() {
 var _ = It("A volume that cannot be mounted is reported with the kubelet's message", func(ctx SpecContext) {
 	const says = `MountVolume.SetUp failed for volume "extra" : configmap "extra" not found`
 	ns := newNamespace(ctx)
-	var ahead atomic.Int64
-	startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) {
-		r.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	}))
+	operatorTime := &clock{}
+	startOperator(ctx, ns, withClock(operatorTime))
 	b := testQuorum(ns, "q").voters(1)
 	b.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"spec":{"volumes":[{"name":"extra","configMap":{"name":"extra"}}],
 		"containers":[{"name":"quorum","volumeMounts":[{"name":"extra","mountPath":"/extra"}]}]}}`)}
@@ -106,10 +102,10 @@ var _ = It("A volume that cannot be mounted is reported with the kubelet's messa
 		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: ns, Name: pod.Name, UID: pod.UID},
 		Type:           corev1.EventTypeWarning, Reason: "FailedMount", Message: says, LastTimestamp: metav1.Now(),
 	})).To(Succeed())
-	ahead.Store(int64(11 * time.Minute))
+	operatorTime.forward(11 * time.Minute)
 	Eventually(func() string { return expectStalled(ctx, mq, v1alpha1.ReasonMemberNotReady) }).WithContext(ctx).Should(ContainSubstring("FailedMount: " + says))
 
-	ahead.Store(0)
+	operatorTime.forward(-11 * time.Minute)
 	Expect(c.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "extra"}})).To(Succeed())
 	expectCurrent(ctx, mq)
 }, SpecTimeout(2*time.Minute))

@@ -95,9 +95,7 @@ var _ = Describe("The voters", func() {
 	}, SpecTimeout(4*time.Minute))
 
 	It("are scaled from 3 to 5, to 3 and to 1 while a client appends, with an election only when the leader leaves", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").observers(1).create(ctx)
+		op, mq := newQuorum().observers(1).start(ctx)
 		before := expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		writes := startAppender(ctx, mq)
@@ -130,11 +128,9 @@ var _ = Describe("The voters", func() {
 	}, SpecTimeout(6*time.Minute))
 
 	It("are scaled down and up again with storage.whenScaled: Delete", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		b := testQuorum(ns, "q")
+		b := newQuorum()
 		b.Spec.Storage = &v1alpha1.StorageSpec{WhenScaled: new(v1alpha1.Delete)}
-		mq := b.create(ctx)
+		op, mq := b.start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		scaleVoters(ctx, mq, 1)
@@ -165,6 +161,11 @@ func withClock(c *clock) operatorOption {
 	return withChange(func(r *controllers.MetadataQuorumReconciler) { r.Now = c.now })
 }
 
+func deletePod(ctx context.Context, mq *v1alpha1.MetadataQuorum, name string, opts ...client.DeleteOption) {
+	GinkgoHelper()
+	Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}, opts...)).To(Succeed())
+}
+
 // deleteClaim works like kubectl delete pvc --wait=false.
 func deleteClaim(ctx context.Context, ns, name string) {
 	GinkgoHelper()
@@ -173,16 +174,14 @@ func deleteClaim(ctx context.Context, ns, name string) {
 
 var _ = Describe("A voter's disk", func() {
 	It("is lost, and the voter votes again on a new disk without manual action", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		victim := (live.Status.Leader.NodeID + 1) % 3
 		old := memberStatusOf(live, victim)
 
 		By("emptying the volume")
-		Expect(runner.WipeClaim(ctx, client.ObjectKey{Namespace: ns, Name: old.Claim})).To(Succeed())
+		Expect(runner.WipeClaim(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: old.Claim})).To(Succeed())
 		Expect(runner.KillProcess(memberPod(mq, int(victim)))).To(BeTrue())
 		Eventually(func() string { return memberStatusOf(refreshed(ctx, mq), victim).DirectoryID }).WithContext(ctx).ShouldNot(Equal(old.DirectoryID))
 		healed := expectVoters(ctx, mq, 0, 1, 2)
@@ -203,7 +202,7 @@ var _ = Describe("A voter's disk", func() {
 		writes := startAppender(ctx, mq)
 		old := memberStatusOf(live, (live.Status.Leader.NodeID+1)%3)
 		deleteClaim(ctx, ns, old.Claim)
-		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: old.Pod}})).To(Succeed())
+		deletePod(ctx, mq, old.Pod)
 		scaleVoters(ctx, mq, 5)
 		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
 		Expect(claimsOf(ctx, mq)).To(And(HaveLen(5), Not(HaveKey(old.Claim))))
@@ -220,7 +219,7 @@ var _ = Describe("A voter's disk", func() {
 		one, two := (live.Status.Leader.NodeID+1)%5, (live.Status.Leader.NodeID+2)%5
 		for _, id := range []int32{one, two} {
 			deleteClaim(ctx, ns, memberStatusOf(live, id).Claim)
-			Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: memberPod(mq, int(id)).Name}})).To(Succeed())
+			deletePod(ctx, mq, memberPod(mq, int(id)).Name)
 		}
 		awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			reconciling := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReconciling)
@@ -235,16 +234,14 @@ var _ = Describe("A voter's disk", func() {
 	}, SpecTimeout(4*time.Minute))
 
 	It("is exchanged when a user deletes a healthy voter's PVC, and the new voter joins first", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		leader := live.Status.Leader.NodeID
-		deleteClaim(ctx, ns, memberStatusOf(live, leader).Claim)
+		deleteClaim(ctx, mq.Namespace, memberStatusOf(live, leader).Claim)
 		Eventually(func(g Gomega) {
 			var pdb policyv1.PodDisruptionBudget
-			g.Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &pdb)).To(Succeed())
+			g.Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: "q-voters"}, &pdb)).To(Succeed())
 			g.Expect(pdb.Status.DisruptionsAllowed).To(BeZero(), "a drain would take the disk along")
 		}).WithContext(ctx).Should(Succeed())
 
@@ -262,13 +259,11 @@ var _ = Describe("A voter's disk", func() {
 	}, SpecTimeout(4*time.Minute))
 
 	It("is exchanged and a new image is rolled out when both are requested at once", long, func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		op, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		victim := (live.Status.Leader.NodeID + 1) % 3
-		deleteClaim(ctx, ns, memberStatusOf(live, victim).Claim)
+		deleteClaim(ctx, mq.Namespace, memberStatusOf(live, victim).Claim)
 		change(ctx, mq, setImage(imageB))
 
 		expectRolled(ctx, mq, imageB)

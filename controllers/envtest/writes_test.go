@@ -46,12 +46,10 @@ var _ = Describe("The operator's writes", func() {
 	}, SpecTimeout(time.Minute))
 
 	It("revert manual changes, and keep fields that others have added", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").voters(1).create(ctx)
+		op, mq := newQuorum().voters(1).start(ctx)
 		expectSteadyState(ctx, op, mq)
 		svc := &corev1.Service{}
-		key := client.ObjectKey{Namespace: ns, Name: "q-peers"}
+		key := client.ObjectKey{Namespace: mq.Namespace, Name: "q-peers"}
 		Expect(c.Get(ctx, key, svc)).To(Succeed())
 		before := svc.DeepCopy()
 		svc.Labels["team"] = "data"
@@ -104,9 +102,7 @@ var _ = Describe("The operator's writes", func() {
 
 var _ = Describe("A member whose disk is damaged", func() {
 	It("gets a new disk if it cannot repair the old one, which is kept", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		_, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		victim := (live.Status.Leader.NodeID + 1) % 3
 		var claim corev1.PersistentVolumeClaim
@@ -116,7 +112,7 @@ var _ = Describe("A member whose disk is damaged", func() {
 			}
 		}
 		holdDown(mq, int(victim))
-		Eventually(func() bool { return pollMembers(ctx, ns, "q").answering[victim] }).WithContext(ctx).Should(BeFalse())
+		Eventually(func() bool { return pollMembers(ctx, mq.Namespace, "q").answering[victim] }).WithContext(ctx).Should(BeFalse())
 		state := findFile(runner.VolumeDir(&claim), "quorum-state")
 		Expect(os.WriteFile(state, []byte("garbage"), 0o600)).To(Succeed())
 		letGo(mq, int(victim))
