@@ -179,8 +179,8 @@ func TestTLSWithWrongClocks(t *testing.T) {
 	})
 }
 
-// An observer without a certificate follows while plaintext clients are allowed. While they are not,
-// it receives nothing, but keeps running.
+// An observer without a certificate follows while plaintext clients are allowed, and is listed as a plaintext
+// caller. While they are not, it receives nothing, but keeps running.
 func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
@@ -219,9 +219,15 @@ func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
 			has := func() bool { s := c.status(observer); return s != nil && s.LogEndOffset > r.Offset }
 			if next.plain {
 				c.await("the observer to follow at step "+string(next.step), has)
+				if next.step == identity.StepTLS {
+					c.await("the observer to be counted", func() bool { return len(c.status(c.leader()).Access.PlainCallers) == 1 })
+				}
 			} else if has() {
 				t.Error("the observer has a record that was appended when only TLS was let in")
 			}
+		}
+		if s := c.status(observer); s.Access != nil {
+			t.Errorf("without access files the observer reports %+v", s.Access)
 		}
 	})
 }

@@ -80,10 +80,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 		}
 
 		// An impostor with the observer's key listens at the leader's address.
-		follower := c.members[0]
-		if follower == leader {
-			follower = c.members[1]
-		}
+		follower := c.others(leader)[0]
 		c.stop(follower)
 		leadersAddress.Store(new(leader.Listeners[config.Controller]))
 		follower.dial = astray

@@ -54,11 +54,8 @@ type kafkaConn struct {
 func (a requester) open(c *cluster, address string) *kafkaConn {
 	t := c.t
 	t.Helper()
-	conn, err := c.connect(t.Context(), "tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
+	conn := c.mustConnect(address)
+	var err error
 	if a.tls != nil {
 		if conn, _, err = transport.Connect(t.Context(), conn, a.tls); err != nil {
 			return nil

@@ -22,17 +22,12 @@ func TestProducerIDWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader := c.leader()
-		for _, m := range c.members {
-			if m != leader {
-				c.killMember(m)
-			}
+		for _, m := range c.others(leader) {
+			c.killMember(m)
 		}
 		c.await("the leader to give up", func() bool { return c.status(leader).Role != "Leader" })
-		response, err := c.raw(leader, kmsg.NewPtrInitProducerIDRequest())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := response.(*kmsg.InitProducerIDResponse); code(got.ErrorCode) != kerr.CoordinatorLoadInProgress {
+		got := mustAsk[*kmsg.InitProducerIDResponse](c, leader, kmsg.NewPtrInitProducerIDRequest())
+		if code(got.ErrorCode) != kerr.CoordinatorLoadInProgress {
 			t.Errorf("InitProducerId without a leader: %v, want COORDINATOR_LOAD_IN_PROGRESS", code(got.ErrorCode))
 		}
 	})
@@ -76,12 +71,9 @@ func TestOldConsumersGetNoControlRecords(t *testing.T) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.PartitionMaxBytes = 1 << 20
 			request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-			response, err := c.raw(leader, pinned{request, preferredReadReplicaSince - 1})
-			if err != nil {
-				t.Fatal(err)
-			}
+			response := mustAsk[*kmsg.FetchResponse](c, leader, pinned{request, preferredReadReplicaSince - 1})
 			records := 0
-			for h, err := range record.Headers(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) {
+			for h, err := range record.Headers(response.Topics[0].Partitions[0].RecordBatches) {
 				if err != nil || h.IsControl() {
 					t.Errorf("at least %d bytes: %+v, %v", minBytes, h, err)
 				}
@@ -102,11 +94,8 @@ func TestOldConsumersAreSentToTheLeader(t *testing.T) {
 		c.leader()
 		request := kmsg.NewPtrFetchRequest()
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
-		response, err := c.raw(c.members[1], pinned{request, preferredReadReplicaSince - 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if code := response.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+		response := mustAsk[*kmsg.FetchResponse](c, c.members[1], pinned{request, preferredReadReplicaSince - 1})
+		if code := response.Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
 			t.Errorf("the observer answers error %d, want NOT_LEADER_OR_FOLLOWER", code)
 		}
 	})
@@ -120,11 +109,7 @@ func TestEveryMemberDescribesTheQuorum(t *testing.T) {
 		for _, m := range c.members {
 			request := kmsg.NewPtrDescribeQuorumRequest()
 			request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-			response, err := c.raw(m, request)
-			if err != nil {
-				t.Fatal(err)
-			}
-			p := response.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+			p := mustAsk[*kmsg.DescribeQuorumResponse](c, m, request).Topics[0].Partitions[0]
 			if p.ErrorCode != 0 || p.LeaderID != int32(leader.ID) || len(p.CurrentVoters) != 3 {
 				t.Errorf("member %d: %v, leader %d, %d voters", m.ID, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
 			}
@@ -140,11 +125,7 @@ func TestDescribeLogDirs(t *testing.T) {
 		if name != "" {
 			request.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: name, Partitions: []int32{0}}}
 		}
-		response, err := c.raw(m, request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		d := response.(*kmsg.DescribeLogDirsResponse).Dirs[0]
+		d := mustAsk[*kmsg.DescribeLogDirsResponse](c, m, request).Dirs[0]
 		if d.Dir != m.Dir || d.UsableBytes <= 0 || d.TotalBytes < d.UsableBytes {
 			t.Errorf("%s has %d bytes free of %d, want both of %s", d.Dir, d.UsableBytes, d.TotalBytes, m.Dir)
 		}

@@ -37,14 +37,20 @@ func (c *cluster) rawTo(m *testMember, listener string, request kmsg.Request) (k
 	return client.SeedBrokers()[0].Request(ctx, request)
 }
 
+// mustAsk is raw for a request that must get a response, of type R.
+func mustAsk[R kmsg.Response](c *cluster, m *testMember, request kmsg.Request) R {
+	c.t.Helper()
+	response, err := c.raw(m, request)
+	if err != nil {
+		c.t.Fatalf("%s at member %d: %v", kmsg.NameForKey(request.Key()), m.ID, err)
+	}
+	return response.(R)
+}
+
 // produceRaw appends one batch to one member and returns the partition's answer.
 func (c *cluster) produceRaw(m *testMember, batch []byte, acks int16) (kmsg.ProduceResponseTopicPartition, *kmsg.ProduceResponse) {
 	c.t.Helper()
-	response, err := c.raw(m, produce(batch, acks))
-	if err != nil {
-		c.t.Fatalf("produce: %v", err)
-	}
-	p := response.(*kmsg.ProduceResponse)
+	p := mustAsk[*kmsg.ProduceResponse](c, m, produce(batch, acks))
 	return p.Topics[0].Partitions[0], p
 }
 
@@ -82,11 +88,7 @@ func code(c int16) error { return kerr.ErrorForCode(c) }
 
 func (c *cluster) producerID(m *testMember) int64 {
 	c.t.Helper()
-	response, err := c.raw(m, kmsg.NewPtrInitProducerIDRequest())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	r := response.(*kmsg.InitProducerIDResponse)
+	r := mustAsk[*kmsg.InitProducerIDResponse](c, m, kmsg.NewPtrInitProducerIDRequest())
 	if r.ErrorCode != 0 || r.ProducerEpoch != 0 {
 		c.t.Fatalf("member %d: InitProducerId: %+v", m.ID, r)
 	}
@@ -154,10 +156,7 @@ func TestFollowersNameTheLeader(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
 		epoch := c.status(leader).Epoch
-		for _, m := range c.members {
-			if m == leader {
-				continue
-			}
+		for _, m := range c.others(leader) {
 			p, r := c.produceRaw(m, build(t, -1, -1, -1, 1), -1)
 			if code(p.ErrorCode) != kerr.NotLeaderForPartition || p.CurrentLeader.LeaderID != int32(leader.ID) || p.CurrentLeader.LeaderEpoch != epoch {
 				t.Errorf("member %d: %v, leader %+v", m.ID, code(p.ErrorCode), p.CurrentLeader)
@@ -247,11 +246,8 @@ func TestReplicasMayNotFetchFromTheClientListener(t *testing.T) {
 		request.MaxBytes = 1 << 20
 		id, _ := raft.ParseUUID("AAAAAAAAAAAAAAAAAAAAAQ")
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 0, PartitionMaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}}}}
-		response, err := c.raw(leader, request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := code(response.(*kmsg.FetchResponse).ErrorCode); got != kerr.InvalidRequest {
+		response := mustAsk[*kmsg.FetchResponse](c, leader, request)
+		if got := code(response.ErrorCode); got != kerr.InvalidRequest {
 			t.Errorf("got %v, want INVALID_REQUEST", got)
 		}
 	})
@@ -263,11 +259,7 @@ func (c *cluster) listOffset(m *testMember, timestamp int64) kmsg.ListOffsetsRes
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Timestamp = timestamp
 	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	response, err := c.raw(m, request)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return response.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+	return mustAsk[*kmsg.ListOffsetsResponse](c, m, request).Topics[0].Partitions[0]
 }
 
 func TestListOffsets(t *testing.T) {
@@ -296,11 +288,9 @@ func TestListOffsets(t *testing.T) {
 				t.Errorf("offset for %d: %v, %d, want %d", test.timestamp, code(p.ErrorCode), p.Offset, test.want)
 			}
 		}
-		for _, m := range c.members {
-			if m != leader {
-				if p := c.listOffset(m, replica.Latest); code(p.ErrorCode) != kerr.NotLeaderForPartition {
-					t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.ID, code(p.ErrorCode))
-				}
+		for _, m := range c.others(leader) {
+			if p := c.listOffset(m, replica.Latest); code(p.ErrorCode) != kerr.NotLeaderForPartition {
+				t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.ID, code(p.ErrorCode))
 			}
 		}
 	})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/rig"
@@ -227,6 +228,11 @@ func (c *cluster) await(what string, ok func() bool) {
 	c.Await(what, ok)
 }
 
+// others returns all members but one, voters first.
+func (c *cluster) others(except *testMember) []*testMember {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *testMember) bool { return m == except })
+}
+
 func (c *cluster) bootstrap(members ...*testMember) []string {
 	if len(members) == 0 {
 		members = c.members
@@ -260,7 +266,7 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 // readAll reads at least want records from the beginning.
 func (c *cluster) readAll(want int, opts ...kgo.Opt) []*kgo.Record {
 	c.t.Helper()
-	client := c.client(append([]kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})}, opts...)...)
+	client := c.client(append([]kgo.Opt{load.FromStart(topic)}, opts...)...)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()

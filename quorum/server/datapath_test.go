@@ -24,10 +24,7 @@ import (
 func TestLargeFetches(t *testing.T) {
 	c := newSocketCluster(t, 3, 0)
 	leader := c.leader()
-	follower := c.members[0]
-	if follower == leader {
-		follower = c.members[1]
-	}
+	follower := c.others(leader)[0]
 	c.stop(follower)
 	raw := batchOf(t, 3, 30_000)
 	fill(newWire(t, leader), raw, 4<<20)
@@ -231,11 +228,7 @@ func newWire(t testing.TB, m *testMember) *wireClient { return newWireTo(t, m, c
 
 func newWireTo(t testing.TB, m *testMember, listener string) *wireClient {
 	t.Helper()
-	conn, err := m.cluster.connect(t.Context(), "tcp", m.Listeners[listener])
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
+	conn := m.cluster.mustConnect(m.Listeners[listener])
 	_ = conn.SetDeadline(time.Now().Add(10 * time.Minute))
 	return &wireClient{t: t, conn: conn, buf: make([]byte, 4<<20)}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // withExternal returns a quorum whose members also listen on EXTERNAL, on IPv6.
@@ -64,11 +63,7 @@ func TestExternalAddressesFollowTheirFile(t *testing.T) {
 		c := withExternal(t, 1, 1, "external.addresses.file="+file, "client.read.replicas=observers")
 		leader := c.leader()
 		asker := c.client(kgo.SeedBrokers(leader.Listeners[config.External])).SeedBrokers()[0]
-		write := func(text string) {
-			if err := vfs.WriteFileAtomic(c.disk, file, []byte(text)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		write := func(text string) { c.writeFile(file, []byte(text)) }
 		expect := func(want string) {
 			c.await("brokers "+want, func() bool {
 				resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker)

@@ -3,88 +3,39 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
-// load runs serial writers. Each has its own key and appends increasing numbers.
-type load struct {
-	c       *cluster
-	writers sync.WaitGroup
-	stop    chan struct{}
-	acked   [][]time.Time // by writer: when the n-th append was acknowledged
+// writing is a load within a test.
+type writing struct {
+	*load.Load
+	c *cluster
 }
 
-func (c *cluster) load(writers int) *load {
-	l := &load{c: c, stop: make(chan struct{}), acked: make([][]time.Time, writers)}
+func (c *cluster) load(writers int) *writing {
+	l := &writing{Load: &load.Load{Writers: writers}, c: c}
 	client := c.client()
 	c.loadProducerID(client)
-	for w := range writers {
-		l.writers.Go(func() {
-			for n := 0; ; n++ {
-				select {
-				case <-l.stop:
-					return
-				default:
-				}
-				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-				err := client.ProduceSync(ctx, keyed(strconv.Itoa(w), strconv.Itoa(n))).FirstErr()
-				cancel()
-				if err != nil {
-					c.t.Errorf("writer %d, append %d: %v", w, n, err)
-					return
-				}
-				l.acked[w] = append(l.acked[w], time.Now())
-			}
-		})
-	}
+	l.Start(c.t.Context(), client)
 	return l
 }
 
-// end stops the writers and checks that the log has each writer's values exactly once and in order.
-func (l *load) end() (longestGap time.Duration) {
-	l.c.t.Helper()
-	close(l.stop)
-	l.writers.Wait()
-	total := 0
-	for _, acks := range l.acked {
-		total += len(acks)
+// end stops the writers and checks that the log has each of their records exactly once and in order.
+func (l *writing) end() (longestGap time.Duration) {
+	t := l.c.t
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := l.Verify(ctx, l.c.client(load.FromStart(topic))); err != nil {
+		t.Fatal(err)
 	}
-	next := make([]int, len(l.acked))
-	for _, r := range l.c.readAll(total) {
-		w, _ := strconv.Atoi(string(r.Key))
-		if n, _ := strconv.Atoi(string(r.Value)); n != next[w] {
-			l.c.t.Fatalf("writer %d: value %d at offset %d, expected %d: lost, doubled or out of order", w, n, r.Offset, next[w])
-		}
-		next[w]++
-	}
-	for w, acks := range l.acked {
-		if next[w] != len(acks) {
-			l.c.t.Errorf("writer %d: %d acknowledged, %d in the log", w, len(acks), next[w])
-		}
-	}
-	return l.longestGap(time.Time{}, time.Now())
-}
-
-// longestGap returns the longest time between two acknowledgements in an interval. Call it after end.
-func (l *load) longestGap(from, to time.Time) (longest time.Duration) {
-	var last time.Time
-	for _, at := range slices.SortedFunc(slices.Values(slices.Concat(l.acked...)), time.Time.Compare) {
-		if at.Before(from) || at.After(to) {
-			continue
-		}
-		if !last.IsZero() {
-			longest = max(longest, at.Sub(last))
-		}
-		last = at
-	}
-	return longest
+	return l.GapBetween(time.Time{}, time.Now())
 }
 
 // awaitProgress waits until 200 more records are committed.
@@ -108,27 +59,35 @@ func (c *cluster) awaitProgress() {
 	})
 }
 
+// Static voters (kraft.version 0) are for old peers: they elect, replicate and fail over like others.
 func TestKillOfTheLeaderUnderLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 0)
-		leader := c.leader()
-		before := c.status(leader)
-		l := c.load(4)
-		c.awaitProgress()
-		c.killMember(leader)
-		c.awaitProgress()
-		c.start(leader)
-		next := c.leader()
-		c.awaitProgress()
-		gap := l.end()
-		t.Logf("longest gap %v", gap)
-		if s := c.status(next); s.Epoch <= before.Epoch {
-			t.Errorf("epoch %d after the kill, %d before", s.Epoch, before.Epoch)
-		}
-		if gap > 2*time.Second {
-			t.Errorf("longest gap without an acknowledged append is %v: no follower noticed the refused connection", gap)
-		}
-	})
+	for kraftVersion, observers := range []int{0: 1, 1: 0} {
+		t.Run(fmt.Sprint("kraft.version=", kraftVersion), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := &cluster{t: t, static: kraftVersion == 0}
+				c.form(3, observers)
+				leader := c.leader()
+				before := c.status(leader)
+				if int(before.KRaftVersion) != kraftVersion || len(before.Voters) != 3 {
+					t.Fatalf("kraft.version %d, voters %+v", before.KRaftVersion, before.Voters)
+				}
+				l := c.load(4)
+				c.awaitProgress()
+				c.killMember(leader)
+				c.awaitProgress()
+				c.start(leader)
+				next := c.leader()
+				c.awaitProgress()
+				gap := l.end()
+				if s := c.status(next); s.Epoch <= before.Epoch {
+					t.Errorf("epoch %d after the kill, %d before", s.Epoch, before.Epoch)
+				}
+				if gap > 2*time.Second {
+					t.Errorf("longest gap without an acknowledged append is %v: no follower noticed the refused connection", gap)
+				}
+			})
+		})
+	}
 }
 
 func TestStopOfTheLeaderUnderLoad(t *testing.T) {
@@ -162,12 +121,10 @@ func TestFollowersStopWithoutAnElection(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
 		before := c.status(leader)
-		for _, m := range c.members {
-			if m != leader {
-				c.stop(m)
-				c.start(m)
-				c.leader()
-			}
+		for _, m := range c.others(leader) {
+			c.stop(m)
+			c.start(m)
+			c.leader()
 		}
 		if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
 			t.Errorf("leader is %s in epoch %d after the others' restarts, want Leader in %d", s.Role, s.Epoch, before.Epoch)
@@ -179,20 +136,7 @@ func TestObserverServesReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, "client.read.replicas=observers")
 		c.leader()
-		client := c.client()
-		for i := range 50 {
-			c.append(client, keyed("k", fmt.Sprint(i)))
-		}
-		observer := c.members[3]
-		c.await("the observer to have all", func() bool { return c.status(observer).HighWatermark >= 50 })
-		before := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`)
-		got := c.readAll(50, kgo.Rack("somewhere"))
-		if len(got) != 50 {
-			t.Fatalf("read %d records", len(got))
-		}
-		if after := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`); after <= before {
-			t.Errorf("the observer served %v fetches before and %v after the read: no reader was sent to it", before, after)
-		}
+		c.expectReadsAt(c.members[3], "somewhere")
 	})
 }
 
@@ -200,23 +144,27 @@ func TestObserverServesReads(t *testing.T) {
 func TestConsumersReadInTheirRack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
-		leader := c.leader()
-		client := c.client()
-		for i := range 20 {
-			c.append(client, keyed("k", fmt.Sprint(i)))
-		}
-		near := c.members[0]
-		if near == leader {
-			near = c.members[1]
-		}
-		c.await("the follower to have all", func() bool { return c.status(near).HighWatermark >= 20 })
-		const sample = `quorum_requests_total{listener="CLIENT",request="Fetch"}`
-		before := c.metric(near, sample)
-		c.readAll(20, kgo.Rack(fmt.Sprintf("rack-%d", near.ID)))
-		if after := c.metric(near, sample); after <= before {
-			t.Errorf("member %d served %v fetches before and %v after a read from its rack", near.ID, before, after)
-		}
+		near := c.others(c.leader())[0]
+		c.expectReadsAt(near, fmt.Sprintf("rack-%d", near.ID))
 	})
+}
+
+// expectReadsAt appends records, and checks that a consumer in the rack reads them at m.
+func (c *cluster) expectReadsAt(m *testMember, rack string) {
+	c.t.Helper()
+	const records, fetches = 50, `quorum_requests_total{listener="CLIENT",request="Fetch"}`
+	client := c.client()
+	for i := range records {
+		c.append(client, keyed("k", fmt.Sprint(i)))
+	}
+	c.await("the member to have all", func() bool { return c.status(m).HighWatermark >= records })
+	before := c.metric(m, fetches)
+	if got := c.readAll(records, kgo.Rack(rack)); len(got) != records {
+		c.t.Fatalf("read %d records, want %d", len(got), records)
+	}
+	if after := c.metric(m, fetches); after <= before {
+		c.t.Errorf("member %d served %v fetches before and %v after a read from rack %s", m.ID, before, after, rack)
+	}
 }
 
 // A producer that starts while there is no leader waits for one to get its producer id.

@@ -42,7 +42,7 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 		{"write to the log", vfs.OpWrite, ".log", []error{syscall.EROFS}, string(storage.NotWritable)},
 		{"fsync the log", vfs.OpSync, ".log", []error{syscall.EINTR, syscall.ENOMEM, syscall.EIO, syscall.ENOSPC}, string(storage.DiskIOError)},
 		{"note what is committed", vfs.OpCreate, "committed.tmp", []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOSPC}, goesOn},
-		{"note what is committed", vfs.OpCreate, "committed.tmp", []error{syscall.EIO}, string(storage.DiskIOError)},
+		{"note what is committed", vfs.OpCreate, "committed.tmp", []error{syscall.EIO}, string(storage.DiskIOError)}, // even an idle leader must exit
 		{"ask for free space", vfs.OpFreeSpace, "", []error{syscall.EINTR, syscall.EIO}, goesOn},
 		{"listen", "", "", []error{syscall.EMFILE, syscall.EADDRNOTAVAIL, notFound, ill}, goesOn},
 		{"listen", "", "", []error{syscall.EADDRINUSE}, string(PortInUse)},
@@ -133,36 +133,4 @@ func (c *cluster) expectExit(m *testMember, token string) {
 	if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(token) {
 		c.t.Errorf("ended with %v, want %s", err, token)
 	}
-}
-
-// brokenDisk fails to write the file committed once now is set.
-type brokenDisk struct {
-	vfs.FS
-	now atomic.Bool
-}
-
-func (b *brokenDisk) Create(name string) (vfs.File, error) {
-	if b.now.Load() && strings.HasSuffix(name, "/committed.tmp") {
-		return nil, syscall.EIO
-	}
-	return b.FS.Create(name)
-}
-
-// After a disk error the log is unusable, so even an idle leader must exit.
-func TestDiskFaultEndsAnIdleMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 0)
-		m := c.leader()
-		c.killMember(m)
-		disk := &brokenDisk{FS: c.disk}
-		m.Disk = disk
-		c.start(m)
-		c.leader()
-		disk.now.Store(true)
-		_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
-		err := m.Wait()
-		if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
-			t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
-		}
-	})
 }

@@ -22,10 +22,7 @@ func TestDuplicateNodeIDIsLogged(t *testing.T) {
 				c.mayErr = true
 				leader := c.leader()
 				l := c.load(1)
-				voter := c.members[0]
-				if voter == leader {
-					voter = c.members[1]
-				}
+				voter := c.others(leader)[0]
 				c.stop(voter)
 				twin := c.newMember(voter.ID)
 				twin.dial = c.net.(*memnet.Network).DialFrom(netip.MustParseAddr("127.0.0.2"))
@@ -35,15 +32,12 @@ func TestDuplicateNodeIDIsLogged(t *testing.T) {
 					twin.Format(1, nil)
 				}
 				c.start(voter)
+				c.await("the voter to be back", func() bool { s := c.status(voter); return s != nil && s.Ready })
+				c.start(twin)
 				if name == "a copy" {
-					c.await("the voter to be back", func() bool { s := c.status(voter); return s != nil && s.Ready })
-					c.start(twin)
 					if fatal, ok := errors.AsType[*Fatal](twin.Wait()); !ok || fatal.Token != raft.FatalReason(storage.DirLocked) || !strings.Contains(fatal.Message, "another node.id") {
 						t.Errorf("the process on the copy ended with %v, want %s and what to do", twin.Err, storage.DirLocked)
 					}
-				} else {
-					c.await("the voter to be back", func() bool { s := c.status(voter); return s != nil && s.Ready })
-					c.start(twin)
 				}
 				c.await("the leader to count conflicts", func() bool { return c.metric(leader, "quorum_replica_key_conflicts_total") > 0 })
 				said := leader.logs.with("level=ERROR")

@@ -20,15 +20,12 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, static: true}
 		c.form(3, 0, "cluster.id="+testCluster)
-		empty := func(m *testMember) {
-			c.removeAll(m.Dir)
-		}
 		leader := c.leader()
 		c.append(c.client(), keyed("a", "1"))
 		unmounted, other := c.members[(leader.ID+1)%3], c.members[(leader.ID+2)%3]
 
 		c.killMember(unmounted)
-		empty(unmounted)
+		c.removeAll(unmounted.Dir)
 		c.start(unmounted)
 		var fatal *Fatal
 		if err := unmounted.Wait(); !errors.As(err, &fatal) || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "mounted") {
@@ -51,7 +48,7 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 
 		for _, m := range c.members {
 			c.killMember(m)
-			empty(m)
+			c.removeAll(m.Dir)
 		}
 		for _, m := range c.members {
 			c.start(m)

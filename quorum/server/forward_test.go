@@ -40,11 +40,8 @@ func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 		first := a.producerID(asked)
 		here.Store(leader.Listeners[config.Client])
 
-		response, err := a.raw(asked, kmsg.NewPtrInitProducerIDRequest())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if r := response.(*kmsg.InitProducerIDResponse); r.ErrorCode != int16(wire.CoordinatorLoadInProgress) {
+		r := mustAsk[*kmsg.InitProducerIDResponse](a, asked, kmsg.NewPtrInitProducerIDRequest())
+		if r.ErrorCode != int16(wire.CoordinatorLoadInProgress) {
 			t.Errorf("producer id %#x with error %v, want none until the leader can be asked", r.ProducerID, code(r.ErrorCode))
 		}
 		here.Store("")

@@ -43,6 +43,16 @@ func (c *cluster) postOnce(m *testMember, request any) (int, []byte, http.Header
 	return r.StatusCode, answer, r.Header
 }
 
+// awaitHandoff waits until the leader's handoff from that epoch is over, and returns it.
+func (c *cluster) awaitHandoff(leader *testMember, epoch int32) (h *status.Handoff) {
+	c.t.Helper()
+	c.await("the handoff to be over", func() bool {
+		h = c.status(leader).Handoff
+		return h != nil && h.FromEpoch == epoch && h.Done()
+	})
+	return h
+}
+
 // lead makes m the leader, by a handoff if necessary. m may run in another process.
 func (c *cluster) lead(m *testMember) {
 	c.t.Helper()
@@ -75,16 +85,8 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 			if err := json.Unmarshal(body, &accepted); code != http.StatusAccepted || err != nil || accepted.ID == "" {
 				t.Fatalf("handoff %d: %d %s", i, code, body)
 			}
-			var done *status.Handoff
-			c.await("the handoff to be over", func() bool {
-				s := c.status(leader)
-				if s == nil || s.Handoff == nil || s.Handoff.ID != accepted.ID || !s.Handoff.Done() {
-					return false
-				}
-				done = s.Handoff
-				return true
-			})
-			if done.Phase != status.Succeeded || done.To != int32(target.ID) || done.ToEpoch != before.Epoch+1 {
+			done := c.awaitHandoff(leader, before.Epoch)
+			if done.ID != accepted.ID || done.Phase != status.Succeeded || done.To != int32(target.ID) || done.ToEpoch != before.Epoch+1 {
 				t.Fatalf("handoff %d from epoch %d to node %d ended as %+v", i, before.Epoch, target.ID, done)
 			}
 			if gap := done.WriteGap.Std(); gap <= 0 || gap > time.Second || done.MeasuredBy != "old-leader" {
@@ -149,10 +151,7 @@ func TestAdminRedirectsToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
-		for _, m := range c.members {
-			if m == leader {
-				continue
-			}
+		for _, m := range c.others(leader) {
 			code, body, header := c.post(m, status.HandoffRequest{DryRun: true})
 			want := "http://" + leader.Listeners[config.Admin] + status.HandoffPath
 			if code != http.StatusTemporaryRedirect || header.Get("Location") != want {

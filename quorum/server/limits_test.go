@@ -14,43 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
-
-// stuckDisk is a disk whose log files do not finish an fsync while held.
-type stuckDisk struct {
-	vfs.FS
-	held    atomic.Bool
-	release chan struct{}
-}
-
-func (s *stuckDisk) Create(name string) (vfs.File, error) { return s.wrap(name)(s.FS.Create(name)) }
-func (s *stuckDisk) OpenReadWrite(name string) (vfs.File, error) {
-	return s.wrap(name)(s.FS.OpenReadWrite(name))
-}
-
-func (s *stuckDisk) wrap(name string) func(vfs.File, error) (vfs.File, error) {
-	return func(f vfs.File, err error) (vfs.File, error) {
-		if err != nil || !strings.HasSuffix(name, ".log") {
-			return f, err
-		}
-		return stuckFile{f, s}, nil
-	}
-}
-
-type stuckFile struct {
-	vfs.File
-	disk *stuckDisk
-}
-
-func (f stuckFile) Sync() error {
-	if f.disk.held.Load() {
-		<-f.disk.release
-	}
-	return f.File.Sync()
-}
 
 // A producer with acks=0 is throttled like any other when the disk falls behind: its requests count
 // against queued.max.request.bytes until their result is known.
@@ -58,29 +24,28 @@ func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	c := newSocketCluster(t, 1, 0, "message.max.bytes=1048576", "socket.request.max.bytes=1114112", "queued.max.request.bytes=2228224")
 	m := c.members[0]
 	c.leader()
-	disk := &stuckDisk{FS: vfs.OS, release: make(chan struct{})}
-	m.Disk = disk
+	var held atomic.Bool
+	release := make(chan struct{})
+	m.Disk = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
+		if held.Load() && call.Op == vfs.OpSync && strings.HasSuffix(call.Path, ".log") {
+			<-release
+		}
+		return nil
+	})
 	c.killMember(m)
 	c.start(m)
 	c.leader()
-	disk.held.Store(true)
-	t.Cleanup(func() { disk.held.Store(false); close(disk.release) })
+	held.Store(true)
+	t.Cleanup(func() { close(release) })
 
-	raw, err := record.NewBuilder(0, record.None).Append(0, []byte("k"), make([]byte, 1<<20-200)).Build(0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := batchOf(t, 1, 1<<20-200)
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks, request.TimeoutMillis = 0, 60_000
 	request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}}}
 	request.SetVersion(9)
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("flood")).AppendRequest(nil, request, 1)
 
-	conn, err := c.connect(t.Context(), "tcp", m.Listeners[config.Client])
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := c.mustConnect(m.Listeners[config.Client])
 	const enough = 64 // far more than the sockets' buffers take
 	for i := range enough {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
@@ -100,11 +65,7 @@ func TestLargeFramesAreRefusedOnController(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		c.leader()
 		for name, want := range map[string]error{config.Controller: io.EOF, config.Client: os.ErrDeadlineExceeded} {
-			conn, err := c.connect(t.Context(), "tcp", c.members[0].Listeners[name])
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
+			conn := c.mustConnect(c.members[0].Listeners[name])
 			if _, err := conn.Write(binary.BigEndian.AppendUint32(nil, transport.Uncounted+1)); err != nil {
 				t.Fatal(err)
 			}

@@ -64,10 +64,7 @@ func TestResigningLeaderLogsSilentVoters(t *testing.T) {
 		c := newCluster(t, 3, 1, "controller.quorum.fetch.timeout.ms=500", "controller.quorum.fetch.max.wait.ms=100")
 		const message = "Resigned as leader"
 		first := c.leader()
-		other := c.members[0]
-		if other == first {
-			other = c.members[1]
-		}
+		other := c.others(first)[0]
 		c.lead(other)
 		leader := c.leader()
 		if said := first.logs.with(message); len(said) > 0 {

@@ -2,18 +2,15 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 // A voter that returns with an empty disk is a new replica: it follows, but has no vote (ST-22,
@@ -24,10 +21,7 @@ func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
 		leader := c.leader()
 		client := c.client()
 		c.append(client, keyed("k", "before"))
-		wiped := c.members[0]
-		if wiped == leader {
-			wiped = c.members[1]
-		}
+		wiped := c.others(leader)[0]
 		before := c.status(wiped)
 		c.killMember(wiped)
 		c.removeAll(wiped.Dir)
@@ -144,24 +138,6 @@ func TestOldDirectoryOfARemovedVoter(t *testing.T) {
 		}
 		if view := c.status(leader); len(view.Observers) != 1 || view.Observers[0].NodeID != 3 {
 			t.Errorf("the leader sees observers %+v", view.Observers)
-		}
-	})
-}
-
-func TestEmptyDirectoryIsNotFormattedWithoutClusterID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 0)
-		m := c.leader()
-		c.stop(m)
-		c.removeAll(m.Dir)
-		c.start(m)
-		err := m.Wait()
-		fatal, ok := errors.AsType[*Fatal](err)
-		if !ok || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "quorum format") {
-			t.Errorf("ended with %v, want NOT_FORMATTED and the way out", err)
-		}
-		if _, err := storage.ReadMeta(c.disk, m.Dir); err == nil {
-			t.Error("the directory is formatted now")
 		}
 	})
 }

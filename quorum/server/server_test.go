@@ -8,42 +8,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
-
-func TestQuorumFormsAppendsAndReads(t *testing.T) {
-	c := newSocketCluster(t, 3, 1)
-	c.leader()
-	client := c.client()
-	const n = 1000
-	for i := range n {
-		c.append(client, keyed(fmt.Sprintf("k%d", i), fmt.Sprintf("v%d", i)))
-	}
-	got := c.readAll(n)
-	for i, r := range got {
-		if string(r.Key) != fmt.Sprintf("k%d", i) || string(r.Value) != fmt.Sprintf("v%d", i) {
-			t.Fatalf("record %d is %s=%s", i, r.Key, r.Value)
-		}
-	}
-}
-
-// Static voters (kraft.version 0) are for old peers: they elect, replicate and fail over like others.
-func TestStaticVotersFormAQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, static: true}
-		c.form(3, 1)
-		leader := c.leader()
-		if s := c.status(leader); s.KRaftVersion != 0 || len(s.Voters) != 3 {
-			t.Fatalf("kraft.version %d, voters %+v", s.KRaftVersion, s.Voters)
-		}
-		l := c.load(2)
-		c.awaitProgress()
-		c.killMember(leader)
-		c.awaitProgress()
-		c.start(leader)
-		c.leader()
-		l.end()
-	})
-}
 
 // An opaque topic of another name takes records without a key, as Kafka's own peers write them.
 func TestOpaqueTopicOfAnotherName(t *testing.T) {
@@ -55,7 +22,7 @@ func TestOpaqueTopicOfAnotherName(t *testing.T) {
 		for i := range 10 {
 			c.append(client, &kgo.Record{Value: fmt.Appendf(nil, "%d", i)})
 		}
-		reader := c.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"registry": {0: kgo.NewOffset().AtStart()}}))
+		reader := c.client(load.FromStart("registry"))
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		for next := 0; next < 10; {

@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -75,7 +75,7 @@ func (c *cluster) state(m *testMember) map[string]string {
 	c.t.Helper()
 	end := c.topicEnd(m)
 	client := c.client(kgo.SeedBrokers(c.bootstrap(m)...), kgo.Rack(fmt.Sprintf("rack-%d", m.ID)),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}), kgo.KeepControlRecords())
+		load.FromStart(topic), kgo.KeepControlRecords())
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -95,6 +95,24 @@ func (c *cluster) state(m *testMember) map[string]string {
 		}
 	}
 	return newest
+}
+
+func (c *cluster) expectState(m *testMember, want map[string]string) {
+	c.t.Helper()
+	if got := c.state(m); !maps.Equal(got, want) {
+		c.t.Errorf("member %d: %d keys, want %d, or other values", m.ID, len(got), len(want))
+	}
+}
+
+// observerNeedsSnapshot returns a quorum that serves snapshots in chunks of that size, and its observer, which is down and has fallen
+// behind the start of the log. It also returns the newest value of each key.
+func observerNeedsSnapshot(t *testing.T, chunk int, extra ...string) (c *cluster, observer *testMember, want map[string]string) {
+	t.Helper()
+	chunks := fmt.Sprint("controller.quorum.fetch.snapshot.max.bytes=", chunk)
+	c = newCluster(t, 3, 1, slices.Concat(small[:3], []string{chunks}, extra)...)
+	c.leader()
+	c.killMember(c.members[3])
+	return c, c.members[3], c.rewrite(100)
 }
 
 func (c *cluster) caughtUp(m *testMember) {
@@ -156,18 +174,13 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 		c := newCluster(t, 3, 1, small...)
 		leader := c.leader()
 		observer := c.members[3]
-		away := c.members[1]
-		if away == leader {
-			away = c.members[2]
-		}
+		away := c.others(leader)[0]
 		c.killMember(observer)
 		c.killMember(away)
 		want := c.rewrite(c.status(leader).LogEndOffset + 100)
 
-		if err := storage.Format(c.disk, observer.Dir+"-new", storage.FormatOptions{ClusterID: testCluster, NodeID: observer.ID, KRaftVersion: 1}); err != nil {
-			t.Fatal(err)
-		}
 		observer.Dir += "-new"
+		observer.Format(1, nil)
 		for _, m := range []*testMember{observer, away} {
 			c.start(m)
 			c.caughtUp(m)
@@ -175,9 +188,7 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 			if s.Snapshot == nil || s.LogStartOffset == 0 || s.LogStartOffset > s.Snapshot.Offset || s.Snapshot.Bytes == 0 {
 				t.Errorf("member %d: log starts at %d, snapshot %+v", m.ID, s.LogStartOffset, s.Snapshot)
 			}
-			if got := c.state(m); !maps.Equal(got, want) {
-				t.Errorf("member %d: %d keys, want %d, or other values", m.ID, len(got), len(want))
-			}
+			c.expectState(m, want)
 			if n := c.metric(leader, `quorum_requests_total{listener="CONTROLLER",request="FetchSnapshot"}`); n < 5 {
 				t.Errorf("the leader was asked for %v chunks", n)
 			}
@@ -196,9 +207,7 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 		want["k1"] = "last"
 		c.caughtUp(observer)
 		for _, m := range []*testMember{observer, away, leader} {
-			if got := c.state(m); !maps.Equal(got, want) {
-				t.Errorf("member %d: %d keys, want %d, or other values", m.ID, len(got), len(want))
-			}
+			c.expectState(m, want)
 		}
 	})
 }
@@ -207,11 +216,8 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 // (C-194, ST-16).
 func TestLeaderChangesInMidDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=500")...)
+		c, observer, want := observerNeedsSnapshot(t, 500)
 		leader := c.leader()
-		observer := c.members[3]
-		c.killMember(observer)
-		want := c.rewrite(100)
 		var ration atomic.Int64
 		ration.Store(c.status(leader).Snapshot.Bytes / 2)
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -226,9 +232,7 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 		c.killMember(leader)
 		ration.Store(math.MaxInt64)
 		c.caughtUp(observer)
-		if got := c.state(observer); !maps.Equal(got, want) {
-			t.Errorf("%d keys, want %d, or other values", len(got), len(want))
-		}
+		c.expectState(observer, want)
 	})
 }
 
@@ -236,11 +240,9 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 // position.
 func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=500")...)
-		leader, observer := c.leader(), c.members[3]
+		c, observer, want := observerNeedsSnapshot(t, 500)
+		leader := c.leader()
 		epoch := c.status(leader).Epoch
-		c.killMember(observer)
-		want := c.rewrite(100)
 		const most = 5
 		var breaks atomic.Int64
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -271,9 +273,7 @@ func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 		if now := c.status(leader); now.Role != "Leader" || now.Epoch != epoch {
 			t.Errorf("the leader is %s in epoch %d, was it in epoch %d", now.Role, now.Epoch, epoch)
 		}
-		if got := c.state(observer); !maps.Equal(got, want) {
-			t.Errorf("%d keys, want %d, or other values", len(got), len(want))
-		}
+		c.expectState(observer, want)
 	})
 }
 
@@ -347,11 +347,8 @@ func TestFetchSnapshotOutOfRange(t *testing.T) {
 func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const enough = 3
-		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=200")...)
+		c, observer, _ := observerNeedsSnapshot(t, 200)
 		leader := c.leader()
-		observer := c.members[3]
-		c.killMember(observer)
-		c.rewrite(100)
 		turns := make(chan struct{}, 1)
 		letGo := sync.OnceFunc(func() { close(turns) })
 		t.Cleanup(letGo)
@@ -402,10 +399,8 @@ func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 // more than one partial download.
 func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=1000", "log.ballast.bytes=0")...)
-		leader, observer := c.leader(), c.members[3]
-		c.killMember(observer)
-		want := c.rewrite(100)
+		c, observer, want := observerNeedsSnapshot(t, 1000, "log.ballast.bytes=0")
+		leader := c.leader()
 		var ration atomic.Int64
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := c.connect(ctx, network, address)
@@ -428,9 +423,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 		ration.Store(math.MaxInt64)
 		c.start(observer)
 		c.caughtUp(observer)
-		if got := c.state(observer); !maps.Equal(got, want) {
-			t.Errorf("%d keys, want %d, or other values", len(got), len(want))
-		}
+		c.expectState(observer, want)
 		if held := c.bytesIn(observer.Dir); held > 2*size+1<<20 {
 			t.Errorf("at the end the directory holds %d bytes, the snapshot has %d", held, size)
 		}

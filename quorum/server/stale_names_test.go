@@ -99,12 +99,9 @@ func TestHandoffPastStaleNames(t *testing.T) {
 		before := c.status(leader)
 		began := time.Now()
 		c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.ID)}})
-		c.await("the handoff to be over", func() bool {
-			s := c.status(leader)
-			return s != nil && s.Handoff != nil && s.Handoff.FromEpoch == before.Epoch && s.Handoff.Done()
-		})
+		h := c.awaitHandoff(leader, before.Epoch)
 		took := time.Since(began)
-		if h := c.status(leader).Handoff; h.Phase != status.Succeeded || h.To != int32(target.ID) || h.ToEpoch != before.Epoch+1 {
+		if h.Phase != status.Succeeded || h.To != int32(target.ID) || h.ToEpoch != before.Epoch+1 {
 			t.Errorf("the handoff ended as %+v", h)
 		}
 		c.await("all to follow", func() bool {
@@ -134,20 +131,14 @@ func TestNoHandoffToAnUnreachableVoter(t *testing.T) {
 		deaf = &testMember{}
 		c.form(3, 0)
 		leader := c.leader()
-		deaf = c.members[0]
-		if deaf == leader {
-			deaf = c.members[1]
-		}
+		deaf = c.others(leader)[0]
 		shut.Store(true)
 		c.stop(deaf) // it reaches the others, and they do not reach it
 		c.start(deaf)
 		c.await("it to be ready", func() bool { s := c.status(deaf); return s != nil && s.Ready })
 		epoch := c.status(leader).Epoch
 		c.post(leader, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deaf.ID)}})
-		c.await("the handoff to be over", func() bool {
-			s := c.status(leader)
-			return s.Handoff != nil && s.Handoff.FromEpoch == epoch && s.Handoff.Done()
-		})
+		c.awaitHandoff(leader, epoch)
 		s := c.status(leader)
 		if s.Handoff.Phase != status.Aborted || !strings.Contains(s.Handoff.Message, "does not answer") || s.Role != raft.Leader.String() || s.Epoch != epoch {
 			t.Errorf("%s of epoch %d, was %d; the handoff ended as %+v", s.Role, s.Epoch, epoch, s.Handoff)

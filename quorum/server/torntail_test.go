@@ -58,10 +58,8 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 			t.Errorf("errors: %s", got)
 		}
 		client.Close()
-		for _, m := range c.members {
-			if m != follower {
-				c.stop(m)
-			}
+		for _, m := range c.others(follower) {
+			c.stop(m)
 		}
 		want := c.readFile(filepath.Join(leader.Dir, topic+"-0", "00000000000000000000.log"))
 		if got, err := vfs.ReadFile(c.disk, segment); err != nil || !strings.HasPrefix(string(want), string(got)) || !strings.HasPrefix(string(got), string(raw)) {

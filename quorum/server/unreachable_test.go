@@ -143,47 +143,27 @@ func (h *hungHost) close() {
 func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := memnet.For(t).(*memnet.Network)
-		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0") // its connections stay in its backlog
 		if err != nil {
 			t.Fatal(err)
 		}
-		var taken []net.Conn
+		t.Cleanup(func() { hole.Close() })
 		var swallowed atomic.Int32
-		var taking sync.WaitGroup
-		taking.Go(func() {
-			for {
-				conn, err := hole.Accept()
-				if err != nil {
-					return
-				}
-				taken = append(taken, conn)
-				swallowed.Add(1)
-			}
-		})
 		var silent atomic.Pointer[string] // address
 		c := &cluster{t: t, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if s := silent.Load(); s != nil && *s == address {
 				address = hole.Addr().String()
+				swallowed.Add(1)
 			}
 			return memory.Dial(ctx, network, address)
 		}}
-		t.Cleanup(func() {
-			hole.Close()
-			taking.Wait()
-			for _, conn := range taken {
-				conn.Close()
-			}
-		})
 		// A member that waited for the silent voter would stall for this long.
 		const timeout = 4 * time.Second
 		c.form(3, 0, fmt.Sprintf("controller.quorum.request.timeout.ms=%d", timeout.Milliseconds()),
 			fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()))
 		leader := c.leader()
 		before := c.status(leader)
-		m := c.members[0]
-		if m == leader {
-			m = c.members[1]
-		}
+		m := c.others(leader)[0]
 		silent.Store(new(m.Listeners[config.Controller]))
 		c.killMember(m)
 		l := c.load(2)

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -22,7 +20,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -139,7 +136,7 @@ func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 		c.killMember(c.members[2])
 		c.awaitProgress()
 		all := l.end()
-		gap := l.longestGap(began, grown)
+		gap := l.GapBetween(began, grown)
 		t.Logf("longest gap %v while voters were added in %v, %v with two killed", gap, grown.Sub(began), all)
 		if gap >= time.Second {
 			t.Errorf("appends paused for %v while voters were added", gap)
@@ -165,13 +162,7 @@ func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 		c.awaitProgress()
 		ids := []string{"0", "1", "2", "3", "4"}
 		without := func(m *testMember) string {
-			var stay []string
-			for _, id := range ids {
-				if id != fmt.Sprint(m.ID) {
-					stay = append(stay, id)
-				}
-			}
-			ids = stay
+			ids = slices.DeleteFunc(ids, func(id string) bool { return id == fmt.Sprint(m.ID) })
 			return strings.Join(ids, " ")
 		}
 		c.remove(leader, without(leader))
@@ -369,10 +360,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 		sole, c := newCluster(t, 1, 0), newCluster(t, 3, 0)
 		joining := c.join(3)
 		leader := c.leader()
-		follower := c.members[0]
-		if follower == leader {
-			follower = c.members[1]
-		}
+		follower := c.others(leader)[0]
 		key := func(c *cluster, m *testMember) raft.ReplicaKey {
 			directory, err := raft.ParseUUID(c.status(m).DirectoryID)
 			if err != nil {
@@ -466,11 +454,9 @@ func TestKRaftVersionUpgrade(t *testing.T) {
 			}
 			return resp.(*kmsg.UpdateFeaturesResponse)
 		}
-		for _, m := range c.members {
-			if m != leader {
-				if got := upgrade(m, 1); got.ErrorCode != int16(raft.NotController) {
-					t.Errorf("a follower answers %d", got.ErrorCode)
-				}
+		for _, m := range c.others(leader) {
+			if got := upgrade(m, 1); got.ErrorCode != int16(raft.NotController) {
+				t.Errorf("a follower answers %d", got.ErrorCode)
 			}
 		}
 		if _, err := c.removeVoter(client.Voter{NodeID: 1}); err == nil || !strings.Contains(err.Error(), " upgrade --feature kraft.version=1") {
@@ -507,13 +493,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 		t.Helper()
 		c.removeAll(m.Dir)
 		v, _ := c.Voters.ByID(m.ID)
-		set, err := raft.NewVoterSet(v)
-		if err == nil {
-			err = storage.Format(c.disk, m.Dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.ID, KRaftVersion: 1, InitialVoters: set})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		m.Format(1, raft.VoterSet{v})
 		c.start(m)
 	}
 	t.Run("it is the first", func(t *testing.T) {
@@ -523,9 +503,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 				c.killMember(m)
 				c.removeAll(m.Dir)
 				if i > 0 {
-					if err := storage.Format(c.disk, m.Dir, storage.FormatOptions{ClusterID: testCluster, NodeID: m.ID, KRaftVersion: 1, InitialVoters: c.Voters}); err != nil {
-						t.Fatal(err)
-					}
+					m.Format(1, c.Voters)
 				}
 			}
 			standalone(c, c.members[0])
@@ -554,10 +532,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 			if epoch != 1 {
 				t.Skipf("the first election took until epoch %d, and a voter alone begins in epoch 1", epoch)
 			}
-			odd := c.members[0]
-			if odd == leader {
-				odd = c.members[1]
-			}
+			odd := c.others(leader)[0]
 			c.append(c.client(), keyed("k", "v"))
 			c.killMember(odd)
 			standalone(c, odd)
@@ -583,8 +558,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 // Other members name the leader.
 func TestVotersChangeOnExpectedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t}
-		c.form(3, 0)
+		c := newCluster(t, 3, 0)
 		four := c.join(3)
 		leader := c.settled()
 		c.await("node 3 to have all", func() bool {
@@ -595,17 +569,10 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		if len(before.Features) == 0 || before.Features[0] != status.FeatureVoters {
 			t.Errorf("features %q: an operator would not dare to ask", before.Features)
 		}
-		host, port, err := net.SplitHostPort(four.Listeners[config.Controller])
-		if err != nil {
-			t.Fatal(err)
-		}
-		number, err := strconv.ParseUint(port, 10, 16)
-		if err != nil {
-			t.Fatal(err)
-		}
+		host, port, _ := config.ParseHostPort(four.Listeners[config.Controller])
 		add := status.VotersRequest{
 			Change: status.AddVoter, Voter: status.ReplicaKey{NodeID: 3, DirectoryID: c.status(four).DirectoryID},
-			Endpoints:   []status.Endpoint{{Name: config.Controller, Host: host, Port: uint16(number)}},
+			Endpoints:   []status.Endpoint{{Name: config.Controller, Host: host, Port: port}},
 			ExpectEpoch: before.Epoch, ExpectVotersOffset: before.VotersOffset,
 		}
 		ask := func(m *testMember, r status.VotersRequest) error {
@@ -622,10 +589,8 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		late.ExpectVotersOffset++
 		refused(leader, late, status.Refused, "the voters are those of offset")
 		refused(leader, status.VotersRequest{Change: "Swap"}, status.InvalidRequest, `change "Swap": expected Add or Remove`)
-		for _, m := range c.members {
-			if m != leader {
-				refused(m, add, status.NotLeader, "")
-			}
+		for _, m := range c.others(leader) {
+			refused(m, add, status.NotLeader, "")
 		}
 
 		if err := ask(leader, add); err != nil {

@@ -16,10 +16,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
-		follower := c.members[0]
-		if follower == leader {
-			follower = c.members[1]
-		}
+		follower := c.others(leader)[0]
 		producer := c.client()
 		c.append(producer, keyed("k", "v"))
 		before := c.status(leader)
