@@ -43,7 +43,7 @@ func TestListVerifyAndRestoreAnArchive(t *testing.T) {
 	}
 	scratch := t.TempDir()
 	mustRun(t, "backup", "verify", archive+"/plain", "--all", "--scratch", scratch)
-	if code, stdout, _ := onDisk(t, "backup", "verify", archive+"/encrypted", "--scratch", scratch); code != 1 || !strings.Contains(stdout, "no key was given") {
+	if code, stdout, _ := on(t, vfs.OS, "backup", "verify", archive+"/encrypted", "--scratch", scratch); code != 1 || !strings.Contains(stdout, "no key was given") {
 		t.Errorf("verify without the key: code %d, %s", code, stdout)
 	}
 	if left, _ := os.ReadDir(scratch); len(left) > 0 {
@@ -93,7 +93,7 @@ func TestRestoreStartsEmptyOnlyFromAnEmptyLocation(t *testing.T) {
 	for location, want := range map[string]string{
 		filepath.Join(foreign, "missing"): "does not exist", foreign: "notes.txt", archive + "/encrypted": "no key",
 	} {
-		if code, _, stderr := onDisk(t, "restore", location, "-c", file, "--if-empty", "start"); code != 1 || !strings.Contains(stderr, want) {
+		if code, _, stderr := on(t, vfs.OS, "restore", location, "-c", file, "--if-empty", "start"); code != 1 || !strings.Contains(stderr, want) {
 			t.Errorf("%s: code %d, %s", location, code, stderr)
 		}
 	}
@@ -102,7 +102,7 @@ func TestRestoreStartsEmptyOnlyFromAnEmptyLocation(t *testing.T) {
 	}
 	file, dir = memberFile(t)
 	empty := t.TempDir()
-	if code, _, stderr := onDisk(t, "restore", empty, "-c", file); code != 1 || !strings.Contains(stderr, "is empty") {
+	if code, _, stderr := on(t, vfs.OS, "restore", empty, "-c", file); code != 1 || !strings.Contains(stderr, "is empty") {
 		t.Errorf("code %d, %s", code, stderr)
 	}
 	for range 2 {
@@ -137,7 +137,7 @@ func TestBackupCommandsRefuseBadInput(t *testing.T) {
 		"observer.only":               append(restore, "-c", observer),
 		"nearest covered: 2000-01-01": append(restore, "--to-time", "2026-12-26 11:00:00+01:00"),
 	} {
-		if code, _, stderr := onDisk(t, args...); code == 0 || !strings.Contains(stderr, want) {
+		if code, _, stderr := on(t, vfs.OS, args...); code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%v: code %d, %s; want %q", args, code, stderr, want)
 		}
 	}

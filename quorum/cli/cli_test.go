@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -111,6 +111,8 @@ func TestBadInput(t *testing.T) {
 		{[]string{"read", "--bootstrap", closed, "--command-config", "/etc/none"}, "quorum: /etc/none: file does not exist"},
 		{[]string{"dev", "--topic", "../x"}, `quorum: --topic is "../x": expected 1 to 249…`},
 		{[]string{"dev", "--voters", "0"}, "quorum: --voters is 0: expected 1 to 9"},
+		{[]string{"dev", "--observers", "99"}, "quorum: --observers is 99: expected 0 to 16"},
+		{[]string{"dev", "--port-base", "80"}, "quorum: --port-base is 80…"},
 	} {
 		t.Run(strings.Join(test.args, " "), func(t *testing.T) {
 			env, stdout, stderr := world(t, test.args...)
@@ -267,6 +269,8 @@ type tail struct {
 	more chan struct{} // capacity 1
 }
 
+func newTail() *tail { return &tail{more: make(chan struct{}, 1)} }
+
 func (w *tail) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -299,21 +303,28 @@ func (w *tail) find(t *testing.T, pattern string) []string {
 	}
 }
 
+// background runs a command until interrupt is called. The command must then exit with code 0.
+func background(t *testing.T, env Env) (interrupt func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan int, 1)
+	go func() { done <- Run(ctx, env) }()
+	return func() {
+		t.Helper()
+		cancel()
+		if code := <-done; code != 0 {
+			t.Errorf("quorum %s: exit code %d: %s", env.Args[0], code, env.Stderr)
+		}
+	}
+}
+
 func startDev(t *testing.T) *quorum {
 	t.Helper()
 	q := &quorum{t: t, dir: t.TempDir()}
 	env, _, _ := world(t, "dev", "--dir", q.dir)
-	out := &tail{more: make(chan struct{}, 1)}
-	env.FS, env.Stdout, env.Stderr, env.LookupEnv = vfs.OS, out, io.Discard, os.LookupEnv
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan int, 1)
-	go func() { done <- Run(ctx, env) }()
-	t.Cleanup(func() {
-		stop()
-		if code := <-done; code != 0 {
-			t.Errorf("quorum dev ended with %d:\n%s", code, out)
-		}
-	})
+	out := newTail()
+	env.FS, env.LookupEnv = vfs.OS, os.LookupEnv
+	env.Stdout, env.Stderr = out, newTail()
+	t.Cleanup(background(t, env))
 	q.clients = out.find(t, `CLIENT +(\S+)`)[1]
 	q.controllers = out.find(t, `CONTROLLER +(\S+)`)[1]
 	q.health = out.find(t, `HEALTH +(\S+)`)[1]
@@ -505,18 +516,16 @@ func TestReadFollow(t *testing.T) {
 		q := startDev(t)
 		q.settled()
 		env, _, stderr := world(t, "read", "--follow", "--bootstrap", q.clients)
-		out := &tail{more: make(chan struct{}, 1)}
+		out := newTail()
 		env.Stdout = out
-		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan int, 1)
-		go func() { done <- Run(ctx, env) }()
+		interrupt := background(t, env)
 		for i := range 3 {
 			q.run("", "append", fmt.Sprint("k", i), "v", "--bootstrap", q.clients)
 			out.find(t, fmt.Sprintf("(?m)^k%d\tv$", i))
 		}
-		stop()
-		if code := <-done; code != 0 || stderr.Len() > 0 {
-			t.Errorf("ended with %d: %s", code, stderr)
+		interrupt()
+		if stderr.Len() > 0 {
+			t.Errorf("standard error: %s", stderr)
 		}
 	})
 }
@@ -566,12 +575,8 @@ func TestRequestsFromAnotherCluster(t *testing.T) {
 // ask sends one request as a peer would.
 func ask(t *testing.T, address string, r raft.Request) raft.Response {
 	t.Helper()
-	host, port, err := net.SplitHostPort(address)
+	host, port, err := config.ParseHostPort(address)
 	if err != nil {
-		t.Fatal(err)
-	}
-	var n uint16
-	if _, err := fmt.Sscan(port, &n); err != nil {
 		t.Fatal(err)
 	}
 	got := make(chan transport.Reply, 1)
@@ -581,7 +586,7 @@ func ask(t *testing.T, address string, r raft.Request) raft.Response {
 		OnReply: func(r transport.Reply) { got <- r },
 	}
 	defer p.Close()
-	p.Send(raft.Send{To: raft.Destination{ID: 1, Host: host, Port: n}, Request: r}, nil)
+	p.Send(raft.Send{To: raft.Destination{ID: 1, Host: host, Port: port}, Request: r}, nil)
 	reply := <-got
 	if reply.Outcome.Response == nil {
 		t.Fatalf("%s: no response (failure %d)", address, reply.Outcome.Failure)

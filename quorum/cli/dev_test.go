@@ -18,9 +18,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -111,7 +113,7 @@ func appendAndRead(t *testing.T, brokers []string, from, n int) {
 	if err := producer.Flush(ctx); err != nil {
 		t.Fatal(err)
 	}
-	reader := kafkaClient(t, brokers, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"__cluster_metadata": {0: kgo.NewOffset().AtStart()}}))
+	reader := kafkaClient(t, brokers, load.FromStart(storage.DefaultTopic))
 	for next := 0; next < from+n; {
 		fetches := reader.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
@@ -158,7 +160,7 @@ func TestDevKeepsItsTopic(t *testing.T) {
 			}
 			c.stop(t)
 		}
-		if code, _, stderr := onDisk(t, append(args, "--topic", "other")...); code != 1 || !strings.Contains(stderr, "the topic _cache") {
+		if code, _, stderr := on(t, vfs.OS, append(args, "--topic", "other")...); code != 1 || !strings.Contains(stderr, "the topic _cache") {
 			t.Errorf("another --topic: code %d, %s", code, stderr)
 		}
 	})
@@ -237,12 +239,6 @@ func TestDevRefusesADirectoryInUse(t *testing.T) {
 	c.addresses(t)
 	refused(t, "is another quorum dev running", dev...)
 	c.stop(t)
-}
-
-func TestDevRefusesBadNumbers(t *testing.T) {
-	refused(t, "--voters is 0: expected 1 to 9", "dev", "--voters", "0")
-	refused(t, "--observers is 99: expected 0 to 16", "dev", "--observers", "99")
-	refused(t, "--port-base is 80", "dev", "--port-base", "80")
 }
 
 // A script connects as soon as it has read the addresses.

@@ -92,19 +92,7 @@ func TestForgedTruncationIsRefused(t *testing.T) {
 		}()
 
 		c := newContainer(t, func(v map[string]string) { v["controller.quorum.bootstrap.servers"] = l.Addr().String() })
-		set, err := raft.NewVoterSet(
-			raft.Voter{Key: raft.ReplicaKey{ID: 0, DirectoryID: raft.UUID{0: 0x10}}, Endpoints: []raft.Endpoint{endpoint}, KRaft: raft.VersionRange{Max: 1}},
-			raft.Voter{Key: raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{0: 0x11}}, Endpoints: []raft.Endpoint{endpoint}, KRaft: raft.VersionRange{Max: 1}},
-		)
-		if err == nil {
-			err = os.RemoveAll(c.data)
-		}
-		if err == nil {
-			err = storage.Format(c.fs, c.data, storage.FormatOptions{ClusterID: "one-cluster", NodeID: 0, InitialVoters: set, KRaftVersion: 1})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		c.format(0, endpoint, 0, 1)
 		log := func() []byte {
 			content, err := os.ReadFile(filepath.Join(c.data, "__cluster_metadata-0", "00000000000000000000.log"))
 			if err != nil {

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,22 +20,22 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// onDisk runs a command on the machine's own files.
-func onDisk(t *testing.T, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	env, out, errs := world(t, args...)
-	env.FS = vfs.OS
-	code = Run(t.Context(), env)
-	return code, out.String(), errs.String()
-}
-
 func mustRun(t *testing.T, args ...string) string {
 	t.Helper()
-	code, stdout, stderr := onDisk(t, args...)
+	code, stdout, stderr := on(t, vfs.OS, args...)
 	if code != 0 {
 		t.Fatalf("quorum %s: code %d: %s", strings.Join(args, " "), code, stderr)
 	}
 	return stdout
+}
+
+// verdictOf returns what quorum recover would do with a directory.
+func verdictOf(t *testing.T, dir string) (v offline.Verdict) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(mustRun(t, "recover", dir, "-o", "json")), &v); err != nil {
+		t.Fatal(err)
+	}
+	return v
 }
 
 // stopped creates a stopped quorum of three voters with some records. It also returns the directory of
@@ -44,14 +46,24 @@ func stopped(t *testing.T, records int) (dir, leader string) {
 	dev := start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
 	a := dev.addresses(t)
 	appendAndRead(t, a.Client, 0, records)
+	q := awaitEqualLogs(t, a, 3)
+	dev.stop(t)
+	return dir, filepath.Join(dir, fmt.Sprint(q.LeaderID))
+}
+
+// awaitEqualLogs waits until the logs of that many members end at the same offset.
+func awaitEqualLogs(t *testing.T, a devAddresses, members int) *client.Quorum {
+	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		q, err := (&client.Client{Dial: memnet.For(t).Dial}).DescribeQuorum(t.Context(), a.Controller)
-		if err == nil && q.Voters[0].LogEndOffset == q.Voters[1].LogEndOffset && q.Voters[1].LogEndOffset == q.Voters[2].LogEndOffset {
-			dev.stop(t)
-			return dir, filepath.Join(dir, fmt.Sprint(q.LeaderID))
+		if err == nil {
+			all := slices.Concat(q.Voters, q.Observers)
+			if len(all) == members && !slices.ContainsFunc(all, func(r client.Replica) bool { return r.LogEndOffset != all[0].LogEndOffset }) {
+				return q
+			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not every voter has the records: %+v, %v", q, err)
+			t.Fatalf("not every member has the records: %+v, %v", q, err)
 		}
 	}
 }
@@ -73,17 +85,14 @@ func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	}
 
 	before := contents(t, left)
-	var v offline.Verdict
-	if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
-		t.Fatal(err)
-	}
+	v := verdictOf(t, left)
 	if len(v.Lost) != 2 || v.AtLeast != 0 || v.Recovered || v.Kept.End < 50 {
 		t.Errorf("verdict %+v", v)
 	}
 	if text := mustRun(t, "recover", left); !strings.HasSuffix(text, "\n  quorum recover "+left+" --accept "+v.ID+"\n") {
 		t.Errorf("the verdict does not end with the command that accepts it: %s", text)
 	}
-	if code, _, stderr := onDisk(t, "recover", left, "--accept", v.ID+"0"); code != 1 || !strings.Contains(stderr, "the verdict is "+v.ID+" now") {
+	if code, _, stderr := on(t, vfs.OS, "recover", left, "--accept", v.ID+"0"); code != 1 || !strings.Contains(stderr, "the verdict is "+v.ID+" now") {
 		t.Errorf("another verdict was accepted: code %d, %s", code, stderr)
 	}
 	if !maps.Equal(before, contents(t, left)) {
@@ -93,7 +102,7 @@ func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	for range 2 { // repeating it is not an error, because the first result may be lost
 		mustRun(t, "recover", left, "--accept", v.ID)
 	}
-	if code, _, stderr := onDisk(t, "recover", left); code != 1 || !strings.Contains(stderr, "is the only voter already: start it") {
+	if code, _, stderr := on(t, vfs.OS, "recover", left); code != 1 || !strings.Contains(stderr, "is the only voter already: start it") {
 		t.Errorf("a verdict on a recovered directory: code %d, %s", code, stderr)
 	}
 	mustRun(t, "verify", left)
@@ -136,14 +145,7 @@ func TestRecoverRefusals(t *testing.T) {
 	if err := os.WriteFile(segment, raw, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	id := func(args ...string) string {
-		var v offline.Verdict
-		if err := json.Unmarshal([]byte(mustRun(t, append([]string{"recover", "-o", "json"}, args...)...)), &v); err != nil {
-			t.Fatal(err)
-		}
-		return v.ID
-	}
-	accepted := id(leader)
+	accepted := verdictOf(t, leader).ID
 	held, err := vfs.OS.Lock(filepath.Join(leader, ".lock"))
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +163,7 @@ func TestRecoverRefusals(t *testing.T) {
 		{"it is not a member's directory", []string{dir}},
 		{"no such file or directory", []string{dir + "/none"}},
 	} {
-		code, stdout, stderr := onDisk(t, append([]string{"recover"}, test.args...)...)
+		code, stdout, stderr := on(t, vfs.OS, append([]string{"recover"}, test.args...)...)
 		if code != 1 || stdout != "" || !strings.Contains(stderr, test.says) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("recover %v: code %d, %s%s", test.args, code, stdout, stderr)
 		}
@@ -196,10 +198,7 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 		dev.stop(t)
 		back()
 
-		var v offline.Verdict
-		if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
-			t.Fatal(err)
-		}
+		v := verdictOf(t, left)
 		mustRun(t, "recover", left, "--accept", v.ID)
 		var others []func()
 		for n := range 3 {
@@ -250,15 +249,7 @@ func TestRecoverFromAnObserver(t *testing.T) {
 	dev := start(t, "dev", "-o", "json", "--dir", dir, "--voters", "1")
 	a := dev.addresses(t)
 	appendAndRead(t, a.Client, 0, 10)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		q, err := new(client.Client).DescribeQuorum(t.Context(), a.Controller)
-		if err == nil && len(q.Observers) == 1 && q.Observers[0].LogEndOffset == q.Voters[0].LogEndOffset {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the observer has not caught up: %+v, %v", q, err)
-		}
-	}
+	awaitEqualLogs(t, a, 2)
 	dev.stop(t)
 	if err := os.RemoveAll(filepath.Join(dir, "0")); err != nil {
 		t.Fatal(err)
@@ -272,16 +263,9 @@ func TestRecoverFromAnObserver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"0.properties": strings.Replace(string(file), "node.id=1000", "node.id=0", 1), "1000.properties": ""} {
-		name = filepath.Join(dir, name)
-		if text == "" {
-			err = os.Remove(name)
-		} else {
-			err = os.WriteFile(name, []byte(text), 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+	voter := strings.Replace(string(file), "node.id=1000", "node.id=0", 1)
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "0.properties"), []byte(voter), 0o600), os.Remove(observer+".properties")); err != nil {
+		t.Fatal(err)
 	}
 	dev = start(t, "dev", "-o", "json", "--dir", dir, "--voters", "1", "--observers", "0")
 	appendAndRead(t, dev.addresses(t).Client, 10, 10)

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -70,18 +72,23 @@ func newContainer(t *testing.T, edit func(map[string]string)) *container {
 			t.Fatal(err)
 		}
 	}
-	set, err := raft.NewVoterSet(raft.Voter{
-		Key:       raft.ReplicaKey{ID: 0, DirectoryID: raft.UUID{0: 0x10}},
-		Endpoints: []raft.Endpoint{{Name: "CONTROLLER", Host: "127.0.0.1", Port: 1}},
-		KRaft:     raft.VersionRange{Max: 1},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := storage.Format(c.fs, c.data, storage.FormatOptions{ClusterID: "one-cluster", NodeID: 0, InitialVoters: set, KRaftVersion: 1}); err != nil {
-		t.Fatal(err)
-	}
+	c.format(0, unreachable, 0)
 	return c
+}
+
+var unreachable = raft.Endpoint{Name: "CONTROLLER", Host: "127.0.0.1", Port: 1}
+
+// format replaces the container's directory by a new one for that node. All voters have the same endpoint.
+func (c *container) format(node raft.NodeID, endpoint raft.Endpoint, voters ...raft.NodeID) {
+	c.t.Helper()
+	o := storage.FormatOptions{ClusterID: "one-cluster", NodeID: node, KRaftVersion: 1}
+	for _, id := range voters {
+		key := raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{0: 0x10 + byte(id)}}
+		o.InitialVoters = append(o.InitialVoters, raft.Voter{Key: key, Endpoints: []raft.Endpoint{endpoint}, KRaft: raft.VersionRange{Max: 1}})
+	}
+	if err := errors.Join(os.RemoveAll(c.data), storage.Format(c.fs, c.data, o)); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 func (c *container) env(args ...string) Env {
@@ -149,6 +156,9 @@ func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.fails("NOT_FORMATTED", c.data, "quorum format")
+		if _, err := storage.ReadMeta(c.fs, c.data); err == nil {
+			t.Error("the directory is formatted now")
+		}
 	})
 	t.Run("another cluster", func(t *testing.T) {
 		newContainer(t, func(v map[string]string) { v["cluster.id"] = "another-cluster" }).fails("CLUSTER_ID_MISMATCH", "one-cluster", "another-cluster")
@@ -182,20 +192,7 @@ func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
 // their own. Covers ST-19 of the conformance index.
 func TestSwappedDirectories(t *testing.T) {
 	nodes := []*container{newContainer(t, nil), newContainer(t, nil)}
-	if err := os.RemoveAll(nodes[1].data); err != nil {
-		t.Fatal(err)
-	}
-	set, err := raft.NewVoterSet(raft.Voter{
-		Key:       raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{0: 0x11}},
-		Endpoints: []raft.Endpoint{{Name: "CONTROLLER", Host: "127.0.0.1", Port: 1}},
-		KRaft:     raft.VersionRange{Max: 1},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := storage.Format(nodes[1].fs, nodes[1].data, storage.FormatOptions{ClusterID: "one-cluster", NodeID: 1, InitialVoters: set, KRaftVersion: 1}); err != nil {
-		t.Fatal(err)
-	}
+	nodes[1].format(1, unreachable, 1)
 	text, err := os.ReadFile(nodes[1].config)
 	if err != nil {
 		t.Fatal(err)
@@ -279,17 +276,10 @@ func TestMissingQuorumStateIsFatal(t *testing.T) {
 // runFor runs the member while f does something with it, then stops it gracefully.
 func (c *container) runFor(f func(*kgo.Client)) {
 	c.t.Helper()
-	ctx, cancel := context.WithCancel(c.t.Context())
-	env := c.env("run", "--config", c.config, "--log-level", "error")
-	done := make(chan int, 1)
-	go func() { done <- Run(ctx, env) }()
+	defer background(c.t, c.env("run", "--config", c.config, "--log-level", "error"))()
 	client := kafkaClient(c.t, []string{c.clients})
+	defer client.Close()
 	f(client)
-	client.Close()
-	cancel()
-	if code := <-done; code != 0 {
-		c.t.Fatalf("exit code %d: %s", code, env.Stderr)
-	}
 }
 
 func (c *container) append(client *kgo.Client, n int) (acked int, err error) {
@@ -361,7 +351,7 @@ func TestRunEndsWhenTheDiskFails(t *testing.T) {
 
 				c.fs = healthy
 				c.runFor(func(*kgo.Client) {
-					reader := kafkaClient(t, []string{c.clients}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"__cluster_metadata": {0: kgo.NewOffset().AtStart()}}))
+					reader := kafkaClient(t, []string{c.clients}, load.FromStart(storage.DefaultTopic))
 					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 					defer cancel()
 					for next := 0; next < acked; {
@@ -385,17 +375,12 @@ func TestRunEndsWhenTheDiskFails(t *testing.T) {
 func TestRunWarnsOfAnObserverThatVotes(t *testing.T) {
 	for _, only := range []string{"true", "false"} {
 		c := newContainer(t, func(values map[string]string) { values["observer.only"] = only })
-		ctx, cancel := context.WithCancel(t.Context())
 		env := c.env("run", "--config", c.config)
-		out := &tail{more: make(chan struct{}, 1)}
+		out := newTail()
 		env.Stderr = out
-		done := make(chan int, 1)
-		go func() { done <- Run(ctx, env) }()
+		interrupt := background(t, env)
 		out.find(t, `msg="Opened log"`)
-		cancel()
-		if code := <-done; code != 0 {
-			t.Fatalf("exit code %d: %s", code, out)
-		}
+		interrupt()
 		const says = `level=WARN msg="observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove" voter=0`
 		if n := strings.Count(out.String(), says); n != 1 && only == "true" || n != 0 && only == "false" {
 			t.Errorf("observer.only=%s: warned %d times in\n%s", only, n, out)

@@ -111,9 +111,7 @@ func TestWatchPrintsValuesAndThenChanges(t *testing.T) {
 		withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
 			s.want("", "put f/a 1", 0, "")
 			env, stdout, stderr := s.env("", "watch", "f/", "-o", form)
-			ctx, interrupt := context.WithCancel(s.t.Context())
-			code := make(chan int)
-			go func() { code <- Run(ctx, env) }()
+			interrupt := background(s.t, env)
 			time.Sleep(time.Second)
 			s.want("", "put f/b 2\n", 0, "")
 			s.want("", "put other 3", 0, "")
@@ -124,8 +122,8 @@ func TestWatchPrintsValuesAndThenChanges(t *testing.T) {
 			s.want("", "delete f/a", 0, "")
 			time.Sleep(5 * time.Second)
 			interrupt()
-			if got := <-code; got != 0 || strings.Count(stderr.String(), "contact with the quorum") != 2 {
-				s.t.Errorf("exit code %d: %s", got, stderr)
+			if strings.Count(stderr.String(), "contact with the quorum") != 2 {
+				s.t.Errorf("standard error: %s", stderr)
 			}
 			for _, text := range want {
 				if !strings.Contains(stdout.String(), text) {
