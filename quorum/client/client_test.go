@@ -205,10 +205,9 @@ func TestDescribeQuorumSaysWhy(t *testing.T) {
 		_ = ln.Close()
 
 		// A listener that never responds.
-		ln = must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
-		defer ln.Close()
-		_, err = (&Client{Dial: memnet.For(t).Dial, Timeout: 30 * time.Millisecond}).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
-		if want := "no leader was found: " + ln.Addr().String() + ": does not answer in time"; err == nil || err.Error() != want {
+		silent := startSilent(t)
+		_, err = (&Client{Dial: memnet.For(t).Dial, Timeout: 30 * time.Millisecond}).DescribeQuorum(t.Context(), []string{silent})
+		if want := "no leader was found: " + silent + ": does not answer in time"; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	})

@@ -14,20 +14,14 @@ import (
 func TestAppendEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lost := false
-		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-			switch body.(type) {
-			case *wire.MetadataRequest:
-				m := &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
-				if lost {
-					m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
-				}
-				return m
-			case *wire.InitProducerIDRequest:
-				return &wire.InitProducerIDResponse{ProducerID: 1}
-			default:
-				lost = true
-				return nil
+		address := startBroker(t, func(m *wire.MetadataResponse) any {
+			if lost {
+				m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
 			}
+			return m
+		}, func() any {
+			lost = true
+			return nil
 		})
 		log, err := newClient(t).OpenLog([]string{address}, FromEarliest)
 		if err != nil {

@@ -113,27 +113,19 @@ func TestResponseShorterThanItsHeader(t *testing.T) {
 func TestTroubleIsClearedByASuccessfulAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := 3
-		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-			switch body.(type) {
-			case *wire.MetadataRequest:
-				return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
-			case *wire.InitProducerIDRequest:
-				return &wire.InitProducerIDResponse{ProducerID: 1}
-			default:
-				if refuse--; refuse >= 0 {
-					return &wire.ProduceResponse{Error: raft.KafkaStorageError}
-				}
-				return &wire.ProduceResponse{BaseOffset: 7}
+		address := startBroker(t, stillLeads, func() any {
+			if refuse--; refuse >= 0 {
+				return &wire.ProduceResponse{Error: raft.KafkaStorageError}
 			}
+			return &wire.ProduceResponse{BaseOffset: 7}
 		})
-		gone := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
-		_ = gone.Close()
-		log, err := newClient(t).OpenLog([]string{gone.Addr().String()}, FromEarliest)
+		gone := closedAddress(t)
+		log, err := newClient(t).OpenLog([]string{gone}, FromEarliest)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer log.Close()
-		if err := log.Ping(t.Context()); err == nil || log.Trouble() == nil || !strings.HasPrefix(log.Trouble().Error(), gone.Addr().String()+": ") {
+		if err := log.Ping(t.Context()); err == nil || log.Trouble() == nil || !strings.HasPrefix(log.Trouble().Error(), gone+": ") {
 			t.Errorf("no member responds: %v, trouble %v", err, log.Trouble())
 		}
 		log, err = newClient(t).OpenLog([]string{address}, FromEarliest)
@@ -152,21 +144,16 @@ func TestTroubleIsClearedByASuccessfulAppend(t *testing.T) {
 func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var looks, appends atomic.Int32
-		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-			switch body.(type) {
-			case *wire.MetadataRequest:
-				if appends.Load() > 0 && looks.Add(1) <= 3 {
-					return nil
-				}
-				return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
-			case *wire.InitProducerIDRequest:
-				return &wire.InitProducerIDResponse{ProducerID: 1}
-			default:
-				if appends.Add(1); looks.Load() <= 3 {
-					return &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}
-				}
-				return &wire.ProduceResponse{BaseOffset: 7}
+		address := startBroker(t, func(m *wire.MetadataResponse) any {
+			if appends.Load() > 0 && looks.Add(1) <= 3 {
+				return nil
 			}
+			return m
+		}, func() any {
+			if appends.Add(1); looks.Load() <= 3 {
+				return &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}
+			}
+			return &wire.ProduceResponse{BaseOffset: 7}
 		})
 		var handshakes atomic.Int32
 		dial := func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -16,19 +16,28 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// startAcceptingLeader starts a fake leader that accepts all appends.
-func startAcceptingLeader(t *testing.T) (address string) {
+// startBroker starts a fake leader that hands out a producer id. produce responds to appends, and metadata may change or
+// replace the response that names the leader. A nil response closes the connection.
+func startBroker(t *testing.T, metadata func(*wire.MetadataResponse) any, produce func() any) (address string) {
 	t.Helper()
 	return startServer(t, wire.Clients, func(self wire.Node, body any) any {
 		switch body.(type) {
 		case *wire.MetadataRequest:
-			return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
+			return metadata(&wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1})
 		case *wire.InitProducerIDRequest:
 			return &wire.InitProducerIDResponse{ProducerID: 1}
 		default:
-			return &wire.ProduceResponse{BaseOffset: 7}
+			return produce()
 		}
 	})
+}
+
+func stillLeads(m *wire.MetadataResponse) any { return m }
+
+// startAcceptingLeader starts a fake leader that accepts all appends.
+func startAcceptingLeader(t *testing.T) (address string) {
+	t.Helper()
+	return startBroker(t, stillLeads, func() any { return &wire.ProduceResponse{BaseOffset: 7} })
 }
 
 // startSilent starts a frozen member: the kernel accepts connections, but there is no response.
