@@ -55,8 +55,7 @@ func (f from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(f.ip),
 func inBubble(t *testing.T, s *Server, test func(t *testing.T, dial func(ip string) net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := pipes{make(chan net.Conn), make(chan struct{})}
-		served := make(chan error, 1)
-		go func() { served <- s.Serve(ln) }()
+		serveOn(t, ln, s)
 		var ends []net.Conn
 		test(t, func(ip string) net.Conn {
 			here, there := net.Pipe()
@@ -67,10 +66,6 @@ func inBubble(t *testing.T, s *Server, test func(t *testing.T, dial func(ip stri
 		})
 		for _, c := range ends {
 			_ = c.Close()
-		}
-		s.Close()
-		if err := <-served; err != nil {
-			t.Errorf("Serve returned %v", err)
 		}
 	})
 }
@@ -230,8 +225,7 @@ func TestTooManyOpenFiles(t *testing.T) {
 		ln := outOfFiles{pipes{make(chan net.Conn), make(chan struct{})}, new(atomic.Int32)}
 		ln.left.Store(1)
 		s := &Server{Handle: echo, Refused: func(_ net.Addr, why string) { t.Log(why) }}
-		served := make(chan error, 1)
-		go func() { served <- s.Serve(ln) }()
+		serveOn(t, ln, s)
 		connect := func() net.Conn {
 			here, there := net.Pipe()
 			ln.accept <- from{there, "10.0.0.1"}
@@ -251,10 +245,6 @@ func TestTooManyOpenFiles(t *testing.T) {
 			t.Errorf("once there are files again: got %q", got)
 		}
 		_ = c.Close()
-		s.Close()
-		if err := <-served; err != nil {
-			t.Errorf("Serve returned %v", err)
-		}
 	})
 }
 

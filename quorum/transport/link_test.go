@@ -129,13 +129,7 @@ func TestEachAddressOfANameHasTimeToConnect(t *testing.T) {
 func TestAWrongPortIsNoVoterWithoutPreVote(t *testing.T) {
 	clients := codec()
 	clients.Serves = wire.Clients
-	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
-		r, err := clients.Decode(in.Frame)
-		if err == nil {
-			in.Reply(r.Answer)
-		}
-		return err
-	}}
+	s := decoding(clients, servesNothing)
 	r, preVote := newPeers(t), vote
 	preVote.PreVote = true
 	r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: preVote}, nil)
@@ -175,16 +169,7 @@ func TestProbeSendsNoVoteToAnIdentifiedMember(t *testing.T) {
 	theirs, r := codec(), newPeers(t)
 	theirs.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 1}}
 	r.peers.Codec.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 2}}
-	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
-		request, err := theirs.Decode(in.Frame)
-		if err == nil && request.Body != nil {
-			return fmt.Errorf("no %T is served", request.Body)
-		}
-		if err == nil {
-			in.Reply(request.Answer)
-		}
-		return err
-	}}
+	s := decoding(theirs, servesNothing)
 	r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: raft.ApiVersionsRequest{}}, nil)
 	if got := (<-r.got).Outcome; got.Response == nil || got.From == nil {
 		t.Errorf("the probe ends with %+v, want an answer of node 1", got)

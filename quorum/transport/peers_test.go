@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -63,9 +64,8 @@ func destination(t *testing.T, id raft.NodeID, address string) raft.Destination 
 	return raft.Destination{ID: id, Host: host, Port: uint16(n)}
 }
 
-// member responds to requests like a real member, with a response that the test sets.
-func member(answer func(*wire.Request) any, extra wire.Extra) *Server {
-	c := codec()
+// decoding responds to handshakes as the codec does, and passes other requests to handle.
+func decoding(c *wire.Codec, handle func(*Inbound, *wire.Request) error) *Server {
 	return &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
 		r, err := c.Decode(in.Frame)
 		if err != nil {
@@ -75,9 +75,20 @@ func member(answer func(*wire.Request) any, extra wire.Extra) *Server {
 			in.Reply(r.Answer)
 			return nil
 		}
+		return handle(in, r)
+	}}
+}
+
+// servesNothing closes the connection at any request but a handshake.
+func servesNothing(_ *Inbound, r *wire.Request) error { return fmt.Errorf("no %T is served", r.Body) }
+
+// member responds to requests like a real member, with a response that the test sets.
+func member(answer func(*wire.Request) any, extra wire.Extra) *Server {
+	c := codec()
+	return decoding(c, func(in *Inbound, r *wire.Request) error {
 		in.Reply(c.Encode(r, answer(r), extra))
 		return nil
-	}}
+	})
 }
 
 // TestEveryRequestOverSockets sends each request that members exchange and gets its response back, through real
@@ -145,17 +156,23 @@ func TestEveryRequestOverSockets(t *testing.T) {
 
 var vote = raft.VoteRequest{Voter: raft.NoReplica, Replica: raft.ReplicaKey{ID: 2}, Epoch: 7}
 
-func TestOneConnectionServesManyRequests(t *testing.T) {
+// dialsFor sends requests to one destination, one after the other, and returns the number of dials.
+func dialsFor(t *testing.T, id raft.NodeID, requests raft.Correlation) int32 {
+	t.Helper()
 	s := member(func(*wire.Request) any { return raft.VoteResponse{Header: raft.Header{Leader: raft.None}} }, wire.Extra{})
-	to := destination(t, 1, serve(t, s))
+	to := destination(t, id, serve(t, s))
 	r := newPeers(t)
-	for i := range 20 {
-		r.peers.Send(raft.Send{Correlation: raft.Correlation(i), To: to, Request: vote}, nil)
-		if got := <-r.got; got.Outcome.Correlation != raft.Correlation(i) || got.Outcome.Response == nil {
-			t.Fatalf("outcome %d is %+v", i, got.Outcome)
+	for i := range requests {
+		r.peers.Send(raft.Send{Correlation: i, To: to, Request: vote}, nil)
+		if got := (<-r.got).Outcome; got.Correlation != i || got.Failure != raft.NoFailure || got.Response == nil {
+			t.Fatalf("outcome %d is %+v", i, got)
 		}
 	}
-	if n := r.dials.Load(); n != 1 {
+	return r.dials.Load()
+}
+
+func TestOneConnectionServesManyRequests(t *testing.T) {
+	if n := dialsFor(t, 1, 20); n != 1 {
 		t.Errorf("dialed %d times", n)
 	}
 }
@@ -163,20 +180,11 @@ func TestOneConnectionServesManyRequests(t *testing.T) {
 // By rule 6 of package raft, a leader assumes that a Fetch follows its last response on that
 // connection. So a request without an outcome and a newer one never share a connection.
 func TestAConnectionCarriesOneRequestAtATime(t *testing.T) {
-	c := codec()
 	arrived := make(chan *Inbound, 10)
-	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
-		r, err := c.Decode(in.Frame)
-		switch {
-		case err != nil:
-			return err
-		case r.Body == nil:
-			in.Reply(r.Answer)
-		default:
-			arrived <- in // parked
-		}
+	s := decoding(codec(), func(in *Inbound, _ *wire.Request) error {
+		arrived <- in // parked
 		return nil
-	}}
+	})
 	to := destination(t, 1, serve(t, s))
 	r := newPeers(t)
 	var seen []uint64
@@ -214,16 +222,7 @@ func TestAConnectionCarriesOneRequestAtATime(t *testing.T) {
 
 // PR-28: the name of a bootstrap server may stand for many members; the one that was reached first may never know a leader.
 func TestBootstrapServerIsRedialledForEachRequest(t *testing.T) {
-	s := member(func(*wire.Request) any { return raft.VoteResponse{Header: raft.Header{Leader: raft.None}} }, wire.Extra{})
-	to := destination(t, -2, serve(t, s))
-	r := newPeers(t)
-	for i := range 3 {
-		r.peers.Send(raft.Send{Correlation: raft.Correlation(i), To: to, Request: vote}, nil)
-		if got := <-r.got; got.Outcome.Failure != raft.NoFailure || got.Outcome.Correlation != raft.Correlation(i) {
-			t.Fatalf("request %d: %+v", i, got)
-		}
-	}
-	if n := r.dials.Load(); n != 3 {
+	if n := dialsFor(t, -2, 3); n != 3 {
 		t.Errorf("%d dials for 3 requests to a bootstrap server, want one each", n)
 	}
 }
@@ -274,16 +273,10 @@ func TestARefusedConnectionIsReportedAndRetried(t *testing.T) {
 	if err != nil {
 		t.Skipf("the port was taken: %v", err)
 	}
-	s := member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{})
-	done := make(chan error, 1)
-	go func() { done <- s.Serve(ln) }()
+	serveOn(t, ln, member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{}))
 	r.peers.Send(raft.Send{Correlation: 2, To: to, Request: vote}, nil)
 	if got := <-r.got; got.Outcome.Response == nil {
 		t.Errorf("got %+v, want a response", got.Outcome)
-	}
-	s.Close()
-	if err := <-done; err != nil {
-		t.Error(err)
 	}
 }
 
@@ -325,28 +318,10 @@ func TestConnectionLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer ln.Close()
-			c := codec()
-			s := &Server{Limits: DefaultLimits()}
-			s.Handle = func(in *Inbound) error {
-				r, err := c.Decode(in.Frame)
-				if err != nil {
-					return err
-				}
-				if r.Body == nil {
-					in.Reply(r.Answer)
-				} else {
-					conns <- in.Conn.net // a parked Fetch
-				}
+			serveOn(t, ln, decoding(codec(), func(in *Inbound, _ *wire.Request) error {
+				conns <- in.Conn.net // a parked Fetch
 				return nil
-			}
-			served := make(chan error, 1)
-			go func() { served <- s.Serve(ln) }()
-			defer func() {
-				s.Close()
-				if err := <-served; err != nil {
-					t.Error(err)
-				}
-			}()
+			}))
 			r := newPeers(t)
 			r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 5, ln.Addr().String()), Request: vote}, nil)
 			nc := <-conns
@@ -370,18 +345,12 @@ func TestRequestTimeoutClosesTheConnection(t *testing.T) {
 		c := codec()
 		var silent atomic.Bool
 		silent.Store(true)
-		s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
-			r, err := c.Decode(in.Frame)
-			if err != nil {
-				return err
-			}
-			if r.Body == nil {
-				in.Reply(r.Answer)
-			} else if !silent.Load() {
+		s := decoding(c, func(in *Inbound, r *wire.Request) error {
+			if !silent.Load() {
 				in.Reply(c.Encode(r, raft.VoteResponse{}, wire.Extra{}))
 			}
 			return nil
-		}}
+		})
 		to := destination(t, 1, serve(t, s))
 		r := newPeers(t)
 		r.peers.RequestTimeout = 50 * time.Millisecond

@@ -24,13 +24,7 @@ func TestAskSendsNothingToAnotherMember(t *testing.T) {
 	} {
 		ours, theirs := codec(), codec()
 		ours.Self, theirs.Self = &wire.Introduction{ClusterID: "c"}, &test.there
-		at := destination(t, 1, serve(t, &Server{Handle: func(in *Inbound) error {
-			r, err := theirs.Decode(in.Frame)
-			if err == nil {
-				in.Reply(r.Answer)
-			}
-			return err
-		}}))
+		at := destination(t, 1, serve(t, decoding(theirs, servesNothing)))
 		to := raft.Peer{Key: meant, Address: raft.Endpoint{Host: at.Host, Port: at.Port}}
 		_, err := RoundTrip(t.Context(), new(net.Dialer).DialContext, ours, to, func(wire.Versions) ([]byte, error) { return nil, errAsked })
 		if !errors.Is(err, test.want) {

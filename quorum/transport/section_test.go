@@ -77,15 +77,7 @@ func TestSectionIsSentAfterTheFirstPiece(t *testing.T) {
 			first.Reply([][]byte{frame("before")})
 			time.Sleep(20 * time.Millisecond) // let it fill the sockets
 			for _, want := range []string{"before", "head" + string(content) + "tail", "after"} {
-				n, err := frameSize(c, 8<<20)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got := make([]byte, n)
-				if _, err := io.ReadFull(c, got); err != nil {
-					t.Fatal(err)
-				}
-				if string(got) != want {
+				if got := readFrame(t, c); got != want {
 					t.Fatalf("an answer of %d bytes %.20q, want %d bytes %.20q", len(got), got, len(want), want)
 				}
 			}

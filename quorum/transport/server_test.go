@@ -26,6 +26,11 @@ func serve(t *testing.T, s *Server) (address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	serveOn(t, ln, s)
+	return ln.Addr().String()
+}
+
+func serveOn(t *testing.T, ln net.Listener, s *Server) {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
 	t.Cleanup(func() {
@@ -34,7 +39,6 @@ func serve(t *testing.T, s *Server) (address string) {
 			t.Errorf("Serve returned %v", err)
 		}
 	})
-	return ln.Addr().String()
 }
 
 func dial(t *testing.T, address string) net.Conn {
@@ -54,7 +58,7 @@ func frame(payload string) []byte {
 
 func readFrame(t *testing.T, c net.Conn) string {
 	t.Helper()
-	size, err := frameSize(c, 1<<20)
+	size, err := frameSize(c, 8<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
