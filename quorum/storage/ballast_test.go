@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -209,11 +208,7 @@ func TestBallastIsNoFinding(t *testing.T) {
 	mustAppend(t, d, batch(0, 1, 3))
 	size := d.Log.Size()
 	mustClose(t, d)
-	r, err := inspect.Verify(fsys, dataDir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range r.Findings {
+	for _, f := range verify(t, fsys).Findings {
 		if strings.Contains(f.File, "ballast") {
 			t.Errorf("found %+v", f)
 		}

@@ -16,11 +16,17 @@ import (
 
 func benchDir(b testing.TB) (*storage.Dir, string) {
 	b.Helper()
+	return openOnDisk(b, opts)
+}
+
+// openOnDisk formats and opens a directory on the real disk.
+func openOnDisk(b testing.TB, o storage.Options) (*storage.Dir, string) {
+	b.Helper()
 	dir := b.TempDir()
 	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
 		b.Fatal(err)
 	}
-	d, err := storage.Open(vfs.OS, dir, opts)
+	d, err := storage.Open(vfs.OS, dir, o)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -44,11 +44,7 @@ func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	slow := compactTo(t, d, 21)
 	clean := func(now raft.Instant) {
 		t.Helper()
-		if c := d.BeginClean(storage.CleanOptions{Now: now, HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20}); c != nil {
-			if err := c.Run(); err != nil {
-				t.Fatal(err)
-			}
-		}
+		cleanWith(t, d, storage.CleanOptions{Now: now, HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20})
 	}
 	var content []byte
 	for position := int64(0); position < slow.Size; position += 100 {
@@ -124,11 +120,7 @@ func TestThreeReadersShareTwoCheckpoints(t *testing.T) {
 			r.read(t, d)
 		}
 		grow()
-		if c := d.BeginClean(storage.CleanOptions{Now: raft.Instant(round) * raft.Instant(10*time.Second), HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20}); c != nil {
-			if err := c.Run(); err != nil {
-				t.Fatal(err)
-			}
-		}
+		cleanWith(t, d, storage.CleanOptions{Now: raft.Instant(round) * raft.Instant(10*time.Second), HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20})
 		infos := d.Checkpoints()
 		if most = max(most, len(infos)); most > 2 {
 			t.Fatalf("round %d: %d checkpoints are kept", round, most)
@@ -160,11 +152,7 @@ func TestReaderWithoutEnd(t *testing.T) {
 			reader.read(t, d)
 			grow()
 			o := storage.CleanOptions{Now: raft.Instant(round) * raft.Instant(time.Second), HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: readBytes}
-			if c := d.BeginClean(o); c != nil {
-				if err := c.Run(); err != nil {
-					t.Fatal(err)
-				}
-			}
+			cleanWith(t, d, o)
 			largest = max(largest, used(t, fsys))
 			kept = max(kept, len(d.Checkpoints()))
 		}
@@ -197,11 +185,7 @@ func TestTheDirectoryStaysSmall(t *testing.T) {
 		if end := mustFlush(t, d); d.Uncovered() > 3000 {
 			compactTo(t, d, end)
 		}
-		if c := d.BeginClean(storage.CleanOptions{HighWatermark: d.Log.FlushedEnd(), MaxBytes: limit}); c != nil {
-			if err := c.Run(); err != nil {
-				t.Fatal(err)
-			}
-		}
+		cleanWith(t, d, storage.CleanOptions{HighWatermark: d.Log.FlushedEnd(), MaxBytes: limit})
 		largest = max(largest, used(t, fsys))
 	}
 	if newest := d.Checkpoints()[len(d.Checkpoints())-1].Size; largest > limit+2*o.SegmentBytes+2*newest {

@@ -13,22 +13,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // Readers below the high watermark always see the same intact batches, while the owner appends, rolls
 // and truncates above it, and another goroutine flushes. Run it with the race detector.
 func TestReadsConcurrentWithTheOwner(t *testing.T) {
-	dir := t.TempDir()
-	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
-		t.Fatal(err)
-	}
 	o := opts
 	o.SegmentBytes = 20_000
-	d, err := storage.Open(vfs.OS, dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	d, _ := openOnDisk(t, o)
 	var highWatermark atomic.Int64
 	var done atomic.Bool
 	var wg sync.WaitGroup
@@ -108,16 +100,9 @@ func TestReadsConcurrentWithTheOwner(t *testing.T) {
 // Clients that read from any offset see every key that they should, in order and without duplicates,
 // while the owner appends and checkpoints are created and deleted. Run it with the race detector.
 func TestReadsDuringCompactionAndCleaning(t *testing.T) {
-	dir := t.TempDir()
-	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
-		t.Fatal(err)
-	}
 	o := opts
 	o.SegmentBytes = 5000
-	d, err := storage.Open(vfs.OS, dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	d, _ := openOnDisk(t, o)
 	var highWatermark atomic.Int64
 	var done atomic.Bool
 	var wg sync.WaitGroup

@@ -420,19 +420,8 @@ func snapshotOf(t *testing.T, log [][]byte, epoch raft.Epoch, rng *rand.Rand) (i
 		all = append(all, overwriting(endOf(all), epoch, 1+rng.IntN(3), rng.IntN(150)))
 	}
 	mustAppend(t, leader, all...)
-	c, err := leader.BeginCompaction(storage.CompactOptions{UpTo: mustFlush(t, leader)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	info, err := c.Run()
-	if err != nil {
-		t.Fatal(err)
-	}
-	content, _, err = leader.ReadCheckpoint(nil, info.ID, 0, int(info.Size))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return info.ID, content, all
+	info := compactWith(t, leader, storage.CompactOptions{UpTo: mustFlush(t, leader)})
+	return info.ID, snapshotBytes(t, leader, info), all
 }
 
 func download(d *storage.Dir, id raft.OffsetAndEpoch, content []byte, rng *rand.Rand) (*storage.Download, error) {

@@ -516,22 +516,15 @@ func TestReserve(t *testing.T) {
 	o.Reserve = 1000
 	d := open(t, fsys, o)
 	defer d.Abandon()
-	free := func() storage.Space {
-		s, err := d.Free()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s
-	}
-	if free().Below {
+	if space(t, d).Below {
 		t.Error("below the reserve on an empty disk")
 	}
 	fsys.SetCapacity(2000)
-	if s := free(); s.Below != (s.Free < 1000) {
+	if s := space(t, d); s.Below != (s.Free < 1000) {
 		t.Errorf("%+v", s)
 	}
 	fsys.SetCapacity(1)
-	if s := free(); !s.Below || s.Free != 0 {
+	if s := space(t, d); !s.Below || s.Free != 0 {
 		t.Errorf("%+v", s)
 	}
 }

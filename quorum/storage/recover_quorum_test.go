@@ -242,10 +242,7 @@ func TestAnExpiredTombstoneStaysWhileItIsTheLastRecord(t *testing.T) {
 	keysAfter := func(next []byte) map[string]bool {
 		mustAppend(t, d, next)
 		now += time.Hour.Milliseconds()
-		c, err := d.BeginCompaction(storage.CompactOptions{UpTo: mustFlush(t, d), Now: now, DeleteRetention: time.Minute})
-		must(t, err)
-		_, err = c.Run()
-		must(t, err)
+		compactWith(t, d, storage.CompactOptions{UpTo: mustFlush(t, d), Now: now, DeleteRetention: time.Minute})
 		keys := map[string]bool{}
 		must(t, d.Walk(10, 12, func(b record.Batch) error {
 			for r, err := range b.Records() {

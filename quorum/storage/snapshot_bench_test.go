@@ -36,15 +36,7 @@ func images(t testing.TB, d *storage.Dir, bytes int64) {
 
 func compact(t testing.TB, d *storage.Dir) storage.CheckpointInfo {
 	t.Helper()
-	c, err := d.BeginCompaction(storage.CompactOptions{UpTo: d.Log.FlushedEnd()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	info, err := c.Run()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return info
+	return compactWith(t, d, storage.CompactOptions{UpTo: d.Log.FlushedEnd()})
 }
 
 func allocated() uint64 {
@@ -175,11 +167,7 @@ func BenchmarkCompactAgain(b *testing.B) {
 		b.StartTimer()
 		compact(b, d)
 		b.StopTimer()
-		if c := d.BeginClean(storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1}); c != nil {
-			if err := c.Run(); err != nil {
-				b.Fatal(err)
-			}
-		}
+		cleanAll(b, d)
 		b.StartTimer()
 	}
 }

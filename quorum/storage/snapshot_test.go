@@ -45,7 +45,12 @@ func filled(t testing.TB, fsys vfs.FS, n int) *storage.Dir {
 
 func compactTo(t testing.TB, d *storage.Dir, upTo int64) storage.CheckpointInfo {
 	t.Helper()
-	c, err := d.BeginCompaction(storage.CompactOptions{UpTo: upTo, Now: 1 << 40, DeleteRetention: time.Hour})
+	return compactWith(t, d, storage.CompactOptions{UpTo: upTo, Now: 1 << 40, DeleteRetention: time.Hour})
+}
+
+func compactWith(t testing.TB, d *storage.Dir, o storage.CompactOptions) storage.CheckpointInfo {
+	t.Helper()
+	c, err := d.BeginCompaction(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +64,13 @@ func compactTo(t testing.TB, d *storage.Dir, upTo int64) storage.CheckpointInfo 
 // cleanAll deletes everything except the newest checkpoint and the log after it.
 func cleanAll(t testing.TB, d *storage.Dir) {
 	t.Helper()
-	if c := d.BeginClean(storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1}); c != nil {
+	cleanWith(t, d, storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1})
+}
+
+// cleanWith runs a cleaning, if one is due.
+func cleanWith(t testing.TB, d *storage.Dir, o storage.CleanOptions) {
+	t.Helper()
+	if c := d.BeginClean(o); c != nil {
 		if err := c.Run(); err != nil {
 			t.Fatal(err)
 		}
@@ -134,10 +145,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 		}
 		for what, content := range damages {
 			disk := fsys.CrashClone(rng, 1)
-			if err := disk.Remove(name); err != nil {
-				t.Fatal(err)
-			}
-			writeFile(t, disk, name, content)
+			overwrite(t, disk, name, content)
 			d, err := storage.Open(disk, dataDir, opts)
 			if tt.cleaned {
 				if !storage.IsToken(err, storage.SnapshotMissing) || !strings.Contains(err.Error(), name+" is damaged: position ") {

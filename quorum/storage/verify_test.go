@@ -103,13 +103,7 @@ func compacted(t testing.TB) *vfs.Mem {
 	o.SegmentBytes = 900
 	d := open(t, fsys, o)
 	for _, upTo := range []int64{20, d.Log.End()} {
-		c, err := d.BeginCompaction(storage.CompactOptions{UpTo: upTo, Now: 5000, DeleteRetention: time.Hour})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Run(); err != nil {
-			t.Fatal(err)
-		}
+		compactWith(t, d, storage.CompactOptions{UpTo: upTo, Now: 5000, DeleteRetention: time.Hour})
 	}
 	mustClose(t, d)
 	return fsys
@@ -563,11 +557,7 @@ func TestVerifyFindsNoDamageAfterACrash(t *testing.T) {
 				if err != nil && !errors.Is(err, storage.ErrNothingNew) {
 					t.Fatal(err)
 				}
-				if c := d.BeginClean(storage.CleanOptions{Now: now, HighWatermark: highWatermark, MaxBytes: 2000}); c != nil {
-					if err := c.Run(); err != nil {
-						t.Fatal(err)
-					}
-				}
+				cleanWith(t, d, storage.CleanOptions{Now: now, HighWatermark: highWatermark, MaxBytes: 2000})
 			default:
 				mustAppend(t, d, batchOf(d.Log.End(), d.ElectionState().Epoch, 1+rng.IntN(5), rng.IntN(200)))
 			}
