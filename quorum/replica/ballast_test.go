@@ -23,18 +23,6 @@ func (silent) FreeSpace(string) (int64, error) { return 0, syscall.ENOSYS }
 
 const ballast = 16 << 10
 
-// limit leaves that many bytes.
-func (d *driver) limit(room int64) {
-	d.t.Helper()
-	const plenty = 1 << 40
-	d.fs.SetCapacity(plenty)
-	free, err := d.fs.FreeSpace("/")
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.fs.SetCapacity(plenty - free + max(room, 1))
-}
-
 // records counts the clients' records.
 func (d *driver) records() (n int, err error) {
 	err = d.r.Dir().Walk(0, d.r.Dir().Log.End(), func(b record.Batch) error {
@@ -71,7 +59,7 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 			}
 		}
 		for round := range 3 {
-			d.limit(2000 + int64(round)*777)
+			d.leaveFree(2000 + int64(round)*777)
 			if n := appends(); n < 5 {
 				t.Errorf("round %d: only %d appends", round, n)
 			}
@@ -89,7 +77,7 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 			if d.pass(10 * time.Minute); !told && !d.r.Status().Full {
 				t.Error("the disk refuses what statfs says there is space for, and does not count as full")
 			}
-			d.limit(1 << 20)
+			d.leaveFree(1 << 20)
 			d.pass(10 * time.Second)
 			if d.r.BelowReserve() || d.r.Status().BelowReserve || !d.r.Dir().HasBallast() {
 				t.Fatalf("round %d: with space again: below the reserve: %v, has ballast: %v", round, d.r.BelowReserve(), d.r.Dir().HasBallast())
@@ -109,7 +97,7 @@ func TestFollowerHitsAQuota(t *testing.T) {
 	d.through, d.storage.Ballast = hiddenQuota{d.fs}, ballast
 	d.reopen()
 	to := d.follow(6)
-	d.limit(2000)
+	d.leaveFree(2000)
 	var offset int64
 	for ; !d.r.BelowReserve(); offset++ {
 		if offset > 100 {

@@ -68,18 +68,7 @@ func TestSnapshotPausesForAppendsUnlessItIsUrgent(t *testing.T) {
 // appendAndFlush commits one value of the given size. It runs no job, if d.hold is set.
 func (d *driver) appendAndFlush(size int) {
 	d.t.Helper()
-	raw, err := record.NewBuilder(0, record.None).Append(0, []byte("key"), make([]byte, size)).Build(0, 0)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	b, err := CheckProduce(raw, record.Keyed, 1<<20)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	b := d.checked(record.NewBuilder(0, record.None).Append(0, []byte("key"), make([]byte, size)))
 	d.produce(b, 0)
-	for d.flush != nil {
-		f := d.flush
-		d.flush = nil
-		d.step(Flushed{Flush: f, Err: f.Run()})
-	}
+	d.releaseFlushes()
 }

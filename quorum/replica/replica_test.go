@@ -130,16 +130,21 @@ func (d *driver) take(o Output) {
 // release runs the flush and the jobs that wait, and those that follow from them.
 func (d *driver) release() {
 	d.t.Helper()
-	for d.flush != nil || len(d.jobs) > 0 {
-		if f := d.flush; f != nil {
-			d.flush = nil
-			d.step(Flushed{Flush: f, Err: f.Run()})
-			continue
-		}
+	for d.releaseFlushes(); len(d.jobs) > 0; d.releaseFlushes() {
 		job := d.jobs[0]
 		d.jobs = d.jobs[1:]
 		d.ran++
 		d.step(Done{Job: job, Err: job.Run()})
+	}
+}
+
+// releaseFlushes is release without the jobs.
+func (d *driver) releaseFlushes() {
+	d.t.Helper()
+	for d.flush != nil {
+		f := d.flush
+		d.flush = nil
+		d.step(Flushed{Flush: f, Err: f.Run()})
 	}
 }
 
@@ -191,6 +196,12 @@ func (d *driver) batch(producer int64, sequence int32, n int) ClientBatch {
 	for i := range n {
 		b.Append(1_700_000_000_000, []byte("key"), fmt.Appendf(nil, "%d", i))
 	}
+	return d.checked(b)
+}
+
+// checked builds a batch, and validates it as the server does.
+func (d *driver) checked(b *record.Builder) ClientBatch {
+	d.t.Helper()
 	raw, err := b.Build(0, 0)
 	if err != nil {
 		d.t.Fatal(err)
@@ -380,7 +391,7 @@ func TestReadErrors(t *testing.T) {
 // offsets.
 func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	d := newDriver(t, 3)
-	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
+	d.respond(d.follow(6), 6, slices.Concat(logged(t, 0, 6, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
 	d.pass(1500 * time.Millisecond)
 	d.reopen()
@@ -413,7 +424,7 @@ func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 // records that.
 func TestTruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	d := newDriver(t, 3)
-	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
+	d.respond(d.follow(6), 6, slices.Concat(logged(t, 0, 6, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
 	d.pass(1500 * time.Millisecond)
 	d.reopen()
@@ -433,7 +444,7 @@ func TestACutInsideABatchTakesAllOfIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.respond(d.follow(6), 6, join(append(logged(t, 0, 6), three)...), 1)
+	d.respond(d.follow(6), 6, slices.Concat(append(logged(t, 0, 6), three)...), 1)
 	out := d.r.Step(d.now, Fetched{Correlation: d.follow(7).Correlation, Response: raft.FetchResponse{
 		Header: raft.Header{Epoch: 7, Leader: 1}, HighWatermark: raft.Unknown, Diverging: &raft.OffsetAndEpoch{Offset: 3, Epoch: 6},
 	}})
@@ -493,14 +504,6 @@ func logged(t *testing.T, base int64, epochs ...raft.Epoch) [][]byte {
 	return all
 }
 
-func join(parts ...[]byte) []byte {
-	var all []byte
-	for _, p := range parts {
-		all = append(all, p...)
-	}
-	return all
-}
-
 func (d *driver) respond(to raft.Send, epoch raft.Epoch, records []byte, highWatermark int64) {
 	d.t.Helper()
 	d.sends = nil
@@ -545,20 +548,20 @@ func TestFetchedBytesAreAcceptedUpToTheFirstBadBatch(t *testing.T) {
 		want    int64 // log end
 		dropped int
 	}{
-		{"all good", func(t *testing.T) []byte { return join(logged(t, 0, 5, 6, 6)...) }, 3, 0},
-		{"of an epoch that is not ours yet", func(t *testing.T) []byte { return join(logged(t, 0, 5, 6, 7)...) }, 2, 0},
+		{"all good", func(t *testing.T) []byte { return slices.Concat(logged(t, 0, 5, 6, 6)...) }, 3, 0},
+		{"of an epoch that is not ours yet", func(t *testing.T) []byte { return slices.Concat(logged(t, 0, 5, 6, 7)...) }, 2, 0},
 		{"second with a bad CRC", func(t *testing.T) []byte {
 			b := logged(t, 0, 6, 6, 6)
-			return join(b[0], flip(b[1]), b[2])
+			return slices.Concat(b[0], flip(b[1]), b[2])
 		}, 1, 1},
-		{"first with a bad CRC", func(t *testing.T) []byte { return join(flip(logged(t, 0, 6)[0])) }, 0, 1},
+		{"first with a bad CRC", func(t *testing.T) []byte { return slices.Concat(flip(logged(t, 0, 6)[0])) }, 0, 1},
 		{"cut in the second", func(t *testing.T) []byte {
 			b := logged(t, 0, 6, 6)
-			return join(b[0], b[1][:65])
+			return slices.Concat(b[0], b[1][:65])
 		}, 1, 0},
-		{"a hole", func(t *testing.T) []byte { return join(logged(t, 0, 6)[0], logged(t, 5, 6)[0]) }, 1, 1},
-		{"epochs that fall", func(t *testing.T) []byte { return join(logged(t, 0, 6, 5)...) }, 1, 1},
-		{"not where the log ends", func(t *testing.T) []byte { return join(logged(t, 7, 6)...) }, 0, 1},
+		{"a hole", func(t *testing.T) []byte { return slices.Concat(logged(t, 0, 6)[0], logged(t, 5, 6)[0]) }, 1, 1},
+		{"epochs that fall", func(t *testing.T) []byte { return slices.Concat(logged(t, 0, 6, 5)...) }, 1, 1},
+		{"not where the log ends", func(t *testing.T) []byte { return slices.Concat(logged(t, 7, 6)...) }, 0, 1},
 		{"garbage", func(*testing.T) []byte { return make([]byte, 200) }, 0, 1},
 	}
 	for _, test := range tests {
@@ -584,7 +587,7 @@ func TestFollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
 	d.hold = true
-	d.respond(first, 6, join(logged(t, 0, 6, 6)...), 0)
+	d.respond(first, 6, slices.Concat(logged(t, 0, 6, 6)...), 0)
 	for _, s := range d.sends {
 		if f, ok := s.Request.(raft.FetchRequest); ok && f.Offset > 0 {
 			t.Fatalf("sent a Fetch from %d before the flush", f.Offset)
@@ -602,7 +605,7 @@ func TestRecordsRefetchedDuringAFlushAreIgnored(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
 	d.hold = true
-	records := join(logged(t, 0, 6, 6)...)
+	records := slices.Concat(logged(t, 0, 6, 6)...)
 	d.respond(first, 6, records, 0)
 	d.pass(time.Second)
 	again := d.fetch()
@@ -629,7 +632,7 @@ func TestProducersFollowTheTruncatedLog(t *testing.T) {
 		}
 		return b
 	}
-	d.respond(d.follow(6), 6, join(raw(0, 6, 0), raw(1, 6, 1), raw(2, 6, 2)), 1)
+	d.respond(d.follow(6), 6, slices.Concat(raw(0, 6, 0), raw(1, 6, 1), raw(2, 6, 2)), 1)
 	to := d.follow(7)
 	d.sends = nil
 	d.step(Fetched{Correlation: to.Correlation, Response: raft.FetchResponse{

@@ -244,14 +244,7 @@ func TestLargeSnapshotIsNotRewrittenForASmallLog(t *testing.T) {
 	d.reopenWith(0, Snapshots{Bytes: 1000})
 	d.pass(10 * time.Second)
 	for i := range 40 {
-		raw, err := record.NewBuilder(0, record.None).Append(0, fmt.Appendf(nil, "key-%d", i), make([]byte, 1000)).Build(0, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := CheckProduce(raw, record.Keyed, 1<<20)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := d.checked(record.NewBuilder(0, record.None).Append(0, fmt.Appendf(nil, "key-%d", i), make([]byte, 1000)))
 		d.produce(b, 0)
 	}
 	large := d.r.Snapshots()
@@ -276,11 +269,16 @@ func (d *driver) leaveFree(n int64) {
 	d.t.Helper()
 	const plenty = 1 << 40
 	d.fs.SetCapacity(plenty)
+	d.fs.SetCapacity(plenty - d.free() + n)
+}
+
+func (d *driver) free() int64 {
+	d.t.Helper()
 	free, err := d.fs.FreeSpace("/")
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.fs.SetCapacity(plenty - free + n)
+	return free
 }
 
 // A full disk is not fatal: the snapshot is retried when there may be space.
@@ -292,11 +290,7 @@ func TestFullDiskPostponesASnapshot(t *testing.T) {
 	for i := range int32(40) {
 		d.produce(d.batch(5, i, 1), 0)
 	}
-	for d.flush != nil {
-		f := d.flush
-		d.flush = nil
-		d.step(Flushed{Flush: f, Err: f.Run()})
-	}
+	d.releaseFlushes()
 	if len(d.jobs) != 1 {
 		t.Fatalf("%d jobs, want one snapshot", len(d.jobs))
 	}
@@ -399,6 +393,13 @@ func (d *driver) piece(epoch raft.Epoch, id raft.OffsetAndEpoch, content []byte,
 	return r.Position+int64(size) < int64(len(content))
 }
 
+// download answers with pieces until the content or the requests end.
+func (d *driver) download(epoch raft.Epoch, id raft.OffsetAndEpoch, content []byte, size int) {
+	d.t.Helper()
+	for d.piece(epoch, id, content, size) {
+	}
+}
+
 func TestASnapshotOfTheLeaderReplacesTheLog(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	for _, size := range []int{1, 100, len(content) - 1, len(content), len(content) + 1} { // ST-10
@@ -406,8 +407,7 @@ func TestASnapshotOfTheLeaderReplacesTheLog(t *testing.T) {
 			d := newDriver(t, 3)
 			waiting := d.read(0, 1, time.Minute)
 			d.offer(d.follow(6), 6, id)
-			for d.piece(6, id, content, size) {
-			}
+			d.download(6, id, content, size)
 			st := d.r.Status()
 			if st.LogStart != id.Offset || st.LogEnd != id || st.HighWatermark != id.Offset || d.r.HighWatermark() != id.Offset {
 				t.Fatalf("log [%d, %v), high watermark %d, shown %d; want all to be %v", st.LogStart, st.LogEnd, st.HighWatermark, d.r.HighWatermark(), id)
@@ -447,8 +447,7 @@ func TestPiecesOfASnapshotAreServed(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
 	d.offer(d.follow(6), 6, id)
-	for d.piece(6, id, content, len(content)) {
-	}
+	d.download(6, id, content, len(content))
 	end := int64(len(content))
 	for _, beside := range []bool{false, true} {
 		d.r.cfg.AsyncReads = beside
@@ -540,8 +539,7 @@ func TestDamagedSnapshotIsRejected(t *testing.T) {
 	content[len(content)/2] ^= 1
 	d := newDriver(t, 3)
 	d.offer(d.follow(6), 6, id)
-	for d.piece(6, id, content, 1000) {
-	}
+	d.download(6, id, content, 1000)
 	if st := d.r.Status(); st.LogEnd.Offset != 0 || st.Download != nil || len(d.dropped) != 1 {
 		t.Errorf("log end %v, download %+v, dropped %v", st.LogEnd, st.Download, d.dropped)
 	}
@@ -558,14 +556,12 @@ func TestDownloadIsAbandonedDuringVerification(t *testing.T) {
 	d := newDriver(t, 3)
 	d.offer(d.follow(6), 6, id)
 	d.hold = true
-	for d.piece(6, id, content, 1000) {
-	}
+	d.download(6, id, content, 1000)
 	if len(d.jobs) != 1 {
 		t.Fatalf("%d jobs, want one", len(d.jobs))
 	}
 	d.offer(d.follow(7), 7, id) // another epoch
-	for d.piece(7, id, content, 1000) {
-	}
+	d.download(7, id, content, 1000)
 	if len(d.jobs) != 1 {
 		t.Fatalf("%d jobs: a second download began during the first", len(d.jobs))
 	}
@@ -576,8 +572,7 @@ func TestDownloadIsAbandonedDuringVerification(t *testing.T) {
 	d.hold = false
 	d.pass(1100 * time.Millisecond)
 	d.offer(d.fetch(), 7, id)
-	for d.piece(7, id, content, 1000) {
-	}
+	d.download(7, id, content, 1000)
 	if st := d.r.Status(); st.LogEnd != id {
 		t.Errorf("the second download: %+v", st.LogEnd)
 	}
@@ -597,8 +592,7 @@ func TestFullDiskPostponesADownload(t *testing.T) {
 	d.fs.SetCapacity(free)
 	d.pass(1100 * time.Millisecond)
 	d.offer(d.fetch(), 6, id)
-	for d.piece(6, id, content, 100) {
-	}
+	d.download(6, id, content, 100)
 	if st := d.r.Status(); st.LogEnd != id {
 		t.Errorf("with space again the log ends at %v, want %v", st.LogEnd, id)
 	}
@@ -607,13 +601,13 @@ func TestFullDiskPostponesADownload(t *testing.T) {
 func TestOpaqueTopicsLearnSnapshotsOfOthers(t *testing.T) {
 	d := newDriver(t, 3)
 	d.reopenWith(0, Snapshots{Opaque: true, Bytes: 200})
-	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6)...), 3)
+	d.respond(d.follow(6), 6, slices.Concat(logged(t, 0, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
 	probe := d.fetch()
 	if f := probe.Request.(raft.FetchRequest); f.Offset != 0 || f.Replica.ID != raft.None {
 		t.Fatalf("asks %+v, want an anonymous Fetch from offset 0", f)
 	}
-	d.respond(probe, 6, join(logged(t, 0, 6)...), 3) // the leader has no snapshot
+	d.respond(probe, 6, slices.Concat(logged(t, 0, 6)...), 3) // the leader has no snapshot
 	if f := d.fetch().Request.(raft.FetchRequest); f.Offset != 3 || d.r.Status().LogEnd.Offset != 3 {
 		t.Errorf("continues with %+v", f)
 	}

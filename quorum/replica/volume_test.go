@@ -32,14 +32,7 @@ func (d *driver) overwrite(i, keys int) raft.ErrorCode {
 
 func (d *driver) appendTo(i, keys int) raft.RequestID {
 	d.t.Helper()
-	raw, err := record.NewBuilder(1_700_000_000_000, record.None).Append(0, fmt.Appendf(nil, "k%d", i%keys), make([]byte, 100_000)).Build(0, 0)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	batch, err := CheckProduce(raw, record.Keyed, 1<<20)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	batch := d.checked(record.NewBuilder(1_700_000_000_000, record.None).Append(0, fmt.Appendf(nil, "k%d", i%keys), make([]byte, 100_000)))
 	return d.produce(batch, 0)
 }
 
@@ -55,11 +48,7 @@ func TestWhatIsReplacedNeverFillsAVolume(t *testing.T) {
 				if code := d.overwrite(i, 10); code != raft.NoError {
 					t.Fatalf("append %d of 100 kB: %v; %+v", i, code, d.r.Snapshots())
 				}
-				free, err := d.fs.FreeSpace("/")
-				if err != nil {
-					t.Fatal(err)
-				}
-				least = min(least, free)
+				least = min(least, d.free())
 			}
 			if reserve := d.r.Dir().Reserve(); least < reserve || reserve < volume/8 {
 				t.Errorf("there were %d bytes left at the least, the reserve is %d", least, reserve)
@@ -78,11 +67,7 @@ func TestSlowReadersDoNotFillAVolume(t *testing.T) {
 		least := int64(math.MaxInt64)
 		for i := range 2000 {
 			id := d.appendTo(i, keys)
-			for d.flush != nil {
-				f := d.flush
-				d.flush = nil
-				d.step(Flushed{Flush: f, Err: f.Run()})
-			}
+			d.releaseFlushes()
 			if got := answer[ProduceResult](d, id); got.Error != raft.NoError {
 				t.Fatalf("append %d of 100 kB: %v; %+v", i, got.Error, d.r.Snapshots())
 			}
@@ -94,11 +79,7 @@ func TestSlowReadersDoNotFillAVolume(t *testing.T) {
 			for _, c := range d.r.Dir().Checkpoints() {
 				d.r.served(c.ID, 0, 1000)
 			}
-			free, err := d.fs.FreeSpace("/")
-			if err != nil {
-				t.Fatal(err)
-			}
-			least = min(least, free)
+			least = min(least, d.free())
 		}
 		if reserve := d.r.Dir().Reserve(); least < reserve*5/4 {
 			t.Errorf("%d keys: there were %d bytes left at the least, the reserve is %d", keys, least, reserve)
@@ -147,7 +128,7 @@ func TestFullMemberFreesSpaceWithoutALeader(t *testing.T) {
 		opening := record.EncodeControl(0, 6, 0, raft.LeaderChange{Leader: 1}, raft.KRaftVersion{Version: 1}, raft.Voters{Set: d.voters})
 		raw := logged(t, 3, slices.Repeat([]raft.Epoch{6}, 30)...)
 		end := int64(3 + len(raw))
-		d.respond(d.follow(6), 6, join(append([][]byte{opening}, raw...)...), end-behind)
+		d.respond(d.follow(6), 6, slices.Concat(append([][]byte{opening}, raw...)...), end-behind)
 		d.pass(time.Second)
 		s := d.r.Snapshots()
 		if s.Newest.ID.Offset != end-behind || d.r.Dir().Log.Segments() != 1 {
@@ -155,7 +136,7 @@ func TestFullMemberFreesSpaceWithoutALeader(t *testing.T) {
 		}
 		size := d.r.Dir().Log.Size()
 		d.storage.Reserve = 2000
-		d.limit(1000)
+		d.leaveFree(1000)
 		d.reopen()
 		if d.pass(2 * time.Second); d.r.BelowReserve() || d.r.Status().BelowReserve || d.r.Dir().Log.Size() > size/5 {
 			t.Errorf("%d of %d bytes are still there; below its reserve: %v", d.r.Dir().Log.Size(), size, d.r.BelowReserve())
@@ -174,7 +155,7 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 	d.reopenWith(0, Snapshots{Bytes: 100})
 	to := d.follow(6)
 	d.hold = true
-	d.respond(to, 6, join(logged(t, 0, 6, 6, 6)...), 3)
+	d.respond(to, 6, slices.Concat(logged(t, 0, 6, 6, 6)...), 3)
 	f := d.flush
 	d.flush = nil
 	d.step(Flushed{Flush: f, Err: f.Run()})
@@ -182,8 +163,7 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 		t.Fatalf("jobs %v, want one snapshot", d.jobs)
 	}
 	d.offer(d.fetch(), 6, id)
-	for d.piece(6, id, content, 1000) {
-	}
+	d.download(6, id, content, 1000)
 	slices.Reverse(d.jobs) // verify the download first
 	d.hold = false
 	d.release()
@@ -192,7 +172,7 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 	}
 	more := slices.Repeat([]raft.Epoch{6}, 100)
 	end := id.Offset + int64(len(more))
-	d.respond(d.fetch(), 6, join(logged(t, id.Offset, more...)...), end)
+	d.respond(d.fetch(), 6, slices.Concat(logged(t, id.Offset, more...)...), end)
 	d.respond(d.fetch(), 6, nil, end)
 	if got := d.r.Snapshots().Newest.ID.Offset; got != end {
 		t.Errorf("the newest snapshot ends at %d, want %d: %d bytes of log lie behind it", got, end, d.r.Snapshots().LogBytes)
@@ -202,14 +182,7 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 // put appends one record and returns the result. A nil value is a tombstone.
 func (d *driver) put(codec record.Codec, key string, value []byte) ProduceResult {
 	d.t.Helper()
-	raw, err := record.NewBuilder(1_700_000_000_000, codec).Append(1_700_000_000_000, []byte(key), value).Build(0, 0)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	batch, err := CheckProduce(raw, record.Keyed, 1<<20)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	batch := d.checked(record.NewBuilder(1_700_000_000_000, codec).Append(1_700_000_000_000, []byte(key), value))
 	return answer[ProduceResult](d, d.produce(batch, 0))
 }
 
