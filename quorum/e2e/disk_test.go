@@ -27,31 +27,25 @@ func (p *process) mount() { p.mountOf(volumeBytes) }
 
 func (p *process) mountOf(size int64) {
 	p.t.Helper()
-	if os.Getuid() != 0 {
-		p.t.Skip("only root may mount the small file systems that this test fills")
-	}
-	p.volume = "volume"
-	image, point := filepath.Join(p.dir, "image"), filepath.Join(p.dir, p.volume)
-	if err := errors.Join(os.MkdirAll(point, 0o755), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)); err != nil {
+	image := filepath.Join(p.dir, "image")
+	if err := errors.Join(os.MkdirAll(p.dir, 0o755), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)); err != nil {
 		p.t.Fatal(err)
 	}
-	for _, command := range [][]string{
-		{"mkfs.ext4", "-q", "-m", "0", image}, // reserve no blocks for root, since the members run as root here
-		{"mount", "-o", "loop", image, point},
-	} {
-		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			p.t.Skipf("this machine cannot mount an ext4 from a file: %s: %v\n%s", strings.Join(command, " "), err, out)
-		}
+	// Reserve no blocks for root, since the members run as root here.
+	if out, err := exec.Command("mkfs.ext4", "-q", "-m", "0", image).CombinedOutput(); err != nil {
+		p.t.Skipf("this machine cannot make an ext4 in a file: %v\n%s", err, out)
 	}
-	p.t.Cleanup(func() {
-		if out, err := exec.Command("umount", "--lazy", point).CombinedOutput(); err != nil {
-			p.t.Errorf("umount %s: %v\n%s", point, err, out)
-		}
-	})
+	p.mountVolume("-o", "loop", image)
 }
 
 // mountMemory gives a member a file system in memory, which can be made larger while it is in use.
 func (p *process) mountMemory(size int64) {
+	p.t.Helper()
+	p.mountVolume("-t", "tmpfs", "-o", fmt.Sprintf("size=%d", size), "tmpfs")
+}
+
+// mountVolume runs mount with these arguments and the member's mount point, and unmounts when the test ends.
+func (p *process) mountVolume(args ...string) {
 	p.t.Helper()
 	if os.Getuid() != 0 {
 		p.t.Skip("only root may mount the small file systems that this test fills")
@@ -61,8 +55,8 @@ func (p *process) mountMemory(size int64) {
 	if err := os.MkdirAll(point, 0o755); err != nil {
 		p.t.Fatal(err)
 	}
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", size), "tmpfs", point).CombinedOutput(); err != nil {
-		p.t.Skipf("this machine cannot mount a tmpfs: %v\n%s", err, out)
+	if out, err := exec.Command("mount", append(args, point)...).CombinedOutput(); err != nil {
+		p.t.Skipf("this machine cannot mount %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	p.t.Cleanup(func() {
 		if out, err := exec.Command("umount", "--lazy", point).CombinedOutput(); err != nil {
@@ -181,19 +175,19 @@ func (q *quorum) livesOn() {
 	}
 }
 
-// ready asks /readyz.
-func (p *process) ready() (int, string) {
+// get returns the status code and the body of a path on the HEALTH listener.
+func (p *process) get(path string) (int, string) {
 	p.t.Helper()
-	r, err := quiet.Get("http://" + p.health() + "/readyz")
+	r, err := quiet.Get("http://" + p.health() + path)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	defer r.Body.Close()
-	why, err := io.ReadAll(r.Body)
+	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	return r.StatusCode, string(why)
+	return r.StatusCode, string(body)
 }
 
 // ST-01: the leader's disk fills up completely and suddenly. Another voter leads within three seconds.
@@ -231,7 +225,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	if got := old.metric("quorum_disk_full"); got != 1 {
 		t.Errorf("with a full disk quorum_disk_full is %v, want 1", got)
 	}
-	if code, why := old.ready(); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
+	if code, why := old.get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
 		t.Errorf("with a full disk /readyz answers %d %q, want 503 and the disk", code, why)
 	}
 	for range 5 {
@@ -245,7 +239,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 		s := old.status()
 		return s != nil && s.Ready && !s.Disk.BelowReserve
 	})
-	if code, why := old.ready(); code != http.StatusOK {
+	if code, why := old.get("/readyz"); code != http.StatusOK {
 		t.Errorf("with free space again /readyz answers %d %q", code, why)
 	}
 	q.settled()

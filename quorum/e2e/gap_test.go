@@ -6,6 +6,8 @@ import (
 	"flag"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 // Goals for the median write gap. They are enforced only if the gap without faults stays below
@@ -36,9 +38,9 @@ func judge(t *testing.T, what string, calm, gaps []time.Duration, goal time.Dura
 	}
 }
 
-// The leader is killed under load. The followers notice the refused connection and elect a leader at
-// once.
-func TestKillOfTheLeader(t *testing.T) {
+// measureGaps ends and restarts the leader repeatedly under load, and judges the write gaps. check gets the leader's view
+// before and after each run.
+func measureGaps(t *testing.T, what string, goal time.Duration, end func(*process), check func(run int, before, after *status.Member)) {
 	q := start(t, 3)
 	q.settled()
 	l := begin(t, q.bootstrap(), *writers)
@@ -49,52 +51,42 @@ func TestKillOfTheLeader(t *testing.T) {
 		l.run(*steady)
 		from := time.Now()
 		calm = append(calm, l.GapBetween(began, from))
-		leader.kill()
+		end(leader)
 		l.run(*steady)
 		gap := l.GapBetween(from, time.Now())
 		gaps = append(gaps, gap)
 		q.explain(gap, from)
 		leader.start()
 		_, after := q.settled()
+		t.Logf("run %d: node %d ended, gap %v, epoch %d to %d", i, before.NodeID, gap, before.Epoch, after.Epoch)
+		check(i, before, after)
+	}
+	l.end()
+	judge(t, what, calm, gaps, goal)
+}
+
+// The leader is killed under load. The followers notice the refused connection and elect a leader at
+// once.
+func TestKillOfTheLeader(t *testing.T) {
+	measureGaps(t, "SIGKILL of the leader", killGap, (*process).kill, func(i int, before, after *status.Member) {
 		if after.Epoch <= before.Epoch || after.NodeID == before.NodeID {
 			t.Errorf("run %d: node %d in epoch %d, then node %d in epoch %d", i, before.NodeID, before.Epoch, after.NodeID, after.Epoch)
 		}
-		t.Logf("run %d: node %d killed, gap %v, epoch %d to %d", i, before.NodeID, gap, before.Epoch, after.Epoch)
-	}
-	l.end()
-	judge(t, "SIGKILL of the leader", calm, gaps, killGap)
+	})
 }
 
 // The leader gets SIGTERM under load. It hands off: there is one election, and its preferred successor
 // wins.
 func TestStopOfTheLeader(t *testing.T) {
-	q := start(t, 3)
-	q.settled()
-	l := begin(t, q.bootstrap(), *writers)
-	var gaps, calm []time.Duration
-	for i := range *runs {
-		leader, before := q.settled()
-		began := time.Now()
-		l.run(*steady)
-		from := time.Now()
-		calm = append(calm, l.GapBetween(began, from))
-		leader.terminate()
-		l.run(*steady)
-		gap := l.GapBetween(from, time.Now())
-		gaps = append(gaps, gap)
-		q.explain(gap, from)
-		leader.start()
-		_, after := q.settled()
+	measureGaps(t, "SIGTERM of the leader", stopGap, (*process).terminate, func(i int, before, after *status.Member) {
 		if after.Epoch != before.Epoch+1 {
 			t.Errorf("run %d: epoch %d, then %d: want one election", i, before.Epoch, after.Epoch)
 		}
 		h := after.Handoff
 		if h == nil || h.From != before.NodeID || h.Target != after.NodeID || h.ToEpoch != after.Epoch {
 			t.Errorf("run %d: node %d leads epoch %d and tells of handoff %+v: want itself as the preferred successor of node %d", i, after.NodeID, after.Epoch, h, before.NodeID)
-			continue
+			return
 		}
-		t.Logf("run %d: node %d stopped, gap %v (the successor measured %v), epoch %d to %d", i, before.NodeID, gap, h.WriteGap, before.Epoch, after.Epoch)
-	}
-	l.end()
-	judge(t, "SIGTERM of the leader", calm, gaps, stopGap)
+		t.Logf("run %d: the successor measured %v", i, h.WriteGap)
+	})
 }

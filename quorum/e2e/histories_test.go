@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -424,7 +425,7 @@ func first(all []entry) any {
 // consume reads with franz-go, which the leader points to the member in the client's rack.
 func (h *history) consume(p *process) (all []entry) {
 	h.t.Helper()
-	client := dial(h.t, []string{p.client()}, kgo.Rack(fmt.Sprintf("rack-%d", p.id)), fromStart())
+	client := dial(h.t, []string{p.client()}, kgo.Rack(fmt.Sprintf("rack-%d", p.id)), load.FromStart(topic))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

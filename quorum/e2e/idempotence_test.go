@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
 var idempotence = flag.Duration("idempotence", 20*time.Second, "how long TestIdempotentProducersWhileLeadersAreKilled goes on")
@@ -59,7 +61,7 @@ func TestIdempotentProducersWhileLeadersAreKilled(t *testing.T) {
 	l.run(*steady)
 	l.end()
 	leader, view := q.settled()
-	a.end(int64(leader.metric("quorum_client_high_watermark")))
+	a.end(q, int64(leader.metric("quorum_client_high_watermark")))
 	if least() == 0 || logStart == 0 {
 		t.Errorf("a member made %d snapshots, and all logs begin at %d: want snapshots and cleaning all the time", least(), logStart)
 	}
@@ -83,7 +85,7 @@ type audit struct {
 func (l *writing) audit() *audit {
 	l.t.Helper()
 	a := &audit{l: l, seen: make([]int, l.Writers)}
-	a.client = dial(l.t, l.brokers, fromStart(), kgo.KeepControlRecords())
+	a.client = dial(l.t, l.brokers, load.FromStart(topic), kgo.KeepControlRecords())
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
 	a.done.Go(func() {
@@ -123,18 +125,12 @@ func (a *audit) take(r *kgo.Record) {
 }
 
 // end waits until all is read.
-func (a *audit) end(topicEnd int64) {
-	a.l.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+func (a *audit) end(q *quorum, topicEnd int64) {
+	q.t.Helper()
+	q.awaitFor(30*time.Second, fmt.Sprint("the audit to read up to offset ", topicEnd), func() bool {
 		a.mu.Lock()
-		next := a.next
-		a.mu.Unlock()
-		if next >= topicEnd {
-			break
-		}
-		if time.Now().After(deadline) {
-			a.l.t.Fatalf("read along up to offset %d of %d", next, topicEnd)
-		}
-	}
+		defer a.mu.Unlock()
+		return a.next >= topicEnd
+	})
 	a.stop()
 }

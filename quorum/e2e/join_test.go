@@ -15,10 +15,13 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
 var (
@@ -65,7 +68,13 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 		p.kill()
 		q.format(p, "--no-initial-controllers")
 	}
-	watch := watchDisk(t, p.data())
+	var most disk
+	stopSampling := sample(t, func() {
+		u := usage(t, p.data())
+		most = disk{
+			all: max(most.all, u.all), snapshots: max(most.snapshots, u.snapshots), largest: max(most.largest, u.largest), rest: max(most.rest, u.rest),
+		}
+	})
 	again()
 	during, after, restarts := 0, 0, 0
 	for during < *kills {
@@ -91,7 +100,7 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 	})
 	p.start()
 	q.awaitFor(10*time.Minute, "the killed member to catch up", func() bool { return caughtUp(p, leader) })
-	most := watch.end()
+	stopSampling()
 	snapshot := max(usage(t, leader.data()).largest, most.largest)
 	t.Logf("e2e: killed while it joins: kills=%d during the download, %d after it, %d before it; back each time; at most on its disk: %d MB, of it %d MB of snapshots and %d MB of log; a snapshot has %d MB",
 		during, after, restarts-during-after, most.all/1e6, most.snapshots/1e6, most.rest/1e6, snapshot/1e6)
@@ -295,7 +304,7 @@ func (w *image) compare(p *process) {
 	w.newest = append(w.newest, 0)
 	last := len(w.newest) - 1
 	w.write([]*kgo.Record{w.record(last)})
-	reader := dial(w.t, []string{p.client()}, kgo.Rack(fmt.Sprintf("rack-%d", p.id)), fromStart())
+	reader := dial(w.t, []string{p.client()}, kgo.Rack(fmt.Sprintf("rack-%d", p.id)), load.FromStart(topic))
 	defer reader.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -435,42 +444,20 @@ func usage(t *testing.T, dir string) (u disk) {
 	return u
 }
 
-// watch polls a directory and keeps the maximum of each figure.
-type watch struct {
-	stop chan struct{}
-	done chan disk
-}
-
-func watchDisk(t *testing.T, dir string) *watch {
-	w := &watch{stop: make(chan struct{}), done: make(chan disk, 1)}
-	go func() {
-		var most disk
-		for {
-			u := usage(t, dir)
-			most = disk{
-				all: max(most.all, u.all), snapshots: max(most.snapshots, u.snapshots), partial: max(most.partial, u.partial),
-				largest: max(most.largest, u.largest), rest: max(most.rest, u.rest),
-			}
-			select {
-			case <-w.stop:
-				w.done <- most
-				return
-			case <-time.After(5 * time.Millisecond):
-			}
+// sample calls measure every 5 ms, until the test ends or stop is called. stop waits for the last call.
+func sample(t *testing.T, measure func()) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+			measure()
 		}
-	}()
-	t.Cleanup(func() { w.end() })
-	return w
-}
-
-func (w *watch) end() disk {
-	select {
-	case <-w.stop:
-		return disk{}
-	default:
+	})
+	t.Cleanup(running.Wait)
+	return func() {
+		cancel()
+		running.Wait()
 	}
-	close(w.stop)
-	return <-w.done
 }
 
 // copyTime is how long it takes to copy the files of a directory and sync each.

@@ -28,11 +28,6 @@ func begin(t *testing.T, brokers []string, writers int) *writing {
 	return l
 }
 
-// fromStart reads the topic from its beginning.
-func fromStart() kgo.Opt {
-	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
-}
-
 // dial returns a client with default settings, except for back-offs of 10 ms. So the measured gap is
 // the quorum's, not the client's.
 func dial(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
@@ -78,16 +73,12 @@ func (l *writing) finish() {
 // end stops the writers and reads everything back: every record once and in order.
 func (l *writing) end() {
 	l.t.Helper()
-	l.finish()
-	reader := dial(l.t, l.brokers, fromStart())
-	defer reader.Close()
-	ctx, cancel := context.WithTimeout(l.t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 10*time.Minute)
 	defer cancel()
-	verdict, err := l.Check(ctx, reader)
-	if err != nil || !verdict.Good() {
-		l.t.Fatal(verdict, err)
+	if err := l.Verify(ctx, dial(l.t, l.brokers, load.FromStart(topic))); err != nil {
+		l.t.Fatal(err)
 	}
-	l.t.Log(verdict)
+	l.t.Logf("read back %d appends", l.Count())
 }
 
 // numbers are a record's writer and its number.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"flag"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
 var soak = flag.Int("soak", 2, "how many times the size of a volume is appended to it")
@@ -26,45 +27,9 @@ const soakVolume = 64 << 20
 // unusedKey never has a value, so a tombstone for it changes nothing.
 const unusedKey = "unused"
 
-// lowest records the minimum free space of some volumes.
-type lowest struct {
-	stop  chan struct{}
-	group sync.WaitGroup
-	bytes []int64 // by member, to be read after end
-}
-
-func watchFree(t *testing.T, members []*process) *lowest {
-	w := &lowest{stop: make(chan struct{}), bytes: make([]int64, len(members))}
-	for i, p := range members {
-		w.bytes[i] = soakVolume
-		w.group.Go(func() {
-			for {
-				var st syscall.Statfs_t
-				if err := syscall.Statfs(filepath.Join(p.dir, p.volume), &st); err != nil {
-					t.Errorf("free space of member %d: %v", p.id, err)
-					return
-				}
-				w.bytes[i] = min(w.bytes[i], int64(st.Bavail)*st.Bsize)
-				select {
-				case <-w.stop:
-					return
-				case <-time.After(5 * time.Millisecond):
-				}
-			}
-		})
-	}
-	return w
-}
-
-func (w *lowest) end() []int64 {
-	close(w.stop)
-	w.group.Wait()
-	return w.bytes
-}
-
 // readSlowly consumes much more slowly than the log is trimmed.
 func readSlowly(ctx context.Context, t *testing.T, q *quorum) {
-	client := dial(t, q.bootstrap(), fromStart(), kgo.FetchMaxBytes(256<<10), kgo.FetchMaxPartitionBytes(256<<10), kgo.MaxConcurrentFetches(1))
+	client := dial(t, q.bootstrap(), load.FromStart(topic), kgo.FetchMaxBytes(256<<10), kgo.FetchMaxPartitionBytes(256<<10), kgo.MaxConcurrentFetches(1))
 	last := int64(-1)
 	for {
 		fetches := client.PollRecords(ctx, 4)
@@ -118,7 +83,12 @@ func TestSoakVolumesNeverFillWithWhatIsReplaced(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var others sync.WaitGroup
-	free := watchFree(t, q.members)
+	least := slices.Repeat([]int64{soakVolume}, len(q.members)) // free bytes, by member
+	stopSampling := sample(t, func() {
+		for i, p := range q.members {
+			least[i] = min(least[i], p.freeBytes())
+		}
+	})
 	others.Go(func() { readSlowly(ctx, t, q) })
 	others.Go(func() { freezeFollowers(ctx, t, q.members) })
 	began, appended := time.Now(), int64(0)
@@ -133,7 +103,7 @@ func TestSoakVolumesNeverFillWithWhatIsReplaced(t *testing.T) {
 	cancel()
 	others.Wait()
 	q.awaitFor(time.Minute, "the observer to catch up", func() bool { return caughtUp(observer, leader) || caughtUp(observer, q.leads()) })
-	least := free.end()
+	stopSampling()
 	reserve := leader.status().Disk.ReserveBytes
 	for i, p := range q.members {
 		if least[i] < reserve {
@@ -217,7 +187,7 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 			if s == nil || !s.Disk.BelowReserve {
 				return false
 			}
-			if code, why := p.ready(); s.Role != "Leader" && (code != http.StatusServiceUnavailable || !strings.Contains(why, advice)) {
+			if code, why := p.get("/readyz"); s.Role != "Leader" && (code != http.StatusServiceUnavailable || !strings.Contains(why, advice)) {
 				return false
 			}
 		}

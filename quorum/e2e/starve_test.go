@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"flag"
 	"math"
 	"strconv"
@@ -57,13 +56,9 @@ func TestStarvedProcesses(t *testing.T) {
 // metric reads one sample of /metrics; NaN if it is not there.
 func (p *process) metric(sample string) float64 {
 	p.t.Helper()
-	r, err := quiet.Get("http://" + p.health() + "/metrics")
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer r.Body.Close()
-	for lines := bufio.NewScanner(r.Body); lines.Scan(); {
-		if value, ok := strings.CutPrefix(lines.Text(), sample+" "); ok {
+	_, metrics := p.get("/metrics")
+	for line := range strings.SplitSeq(metrics, "\n") {
+		if value, ok := strings.CutPrefix(line, sample+" "); ok {
 			v, err := strconv.ParseFloat(value, 64)
 			if err != nil {
 				p.t.Fatal(err)
