@@ -10,44 +10,29 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // secureVoter is a single voter with TLS. This version's `quorum certificate` makes its files.
 type secureVoter struct {
-	*process
-	access, data       string // directories
-	client, controller string
+	*member
+	access string // the directory of the certificates
 }
 
 // startSecureVoter runs `quorum certificate` with each of the given flags, and then the voter with the program p.
 func startSecureVoter(t *testing.T, p program, certificates ...string) secureVoter {
 	t.Helper()
-	host, id := newAddress(), newUUID()
-	v := secureVoter{
-		access: filepath.Join(t.TempDir(), "access"), data: filepath.Join(t.TempDir(), "data"),
-		client: host + ":9092", controller: host + ":9093",
-	}
-	for _, flags := range append(certificates, "--node-id 0 --host "+host) {
+	v, id := secureVoter{soleVoter(t), filepath.Join(t.TempDir(), "access")}, newUUID()
+	for _, flags := range append(certificates, "--node-id 0 --host "+v.address) {
 		quorum().output(t, append([]string{"certificate", v.access, "--cluster-id=" + id}, strings.Fields(flags)...)...)
 	}
-	file := writeFile(t, "voter.properties", "node.id=0", "log.dirs="+v.data, "log.reserve.bytes=0",
-		"controller.quorum.bootstrap.servers="+v.controller,
-		fmt.Sprintf("listeners=CONTROLLER://%s,CLIENT://%s,HEALTH://%s:8080", v.controller, v.client, host))
-	p.output(t, "format", "--cluster-id="+id, "--config", file, "--standalone")
-	v.process = p.start(t, "voter", "run", "--config", file, "--access-file", filepath.Join(v.access, "member-0", "access.properties"))
-	eventually(t, 30*time.Second, func() string {
-		if s, err := (&member{address: host}).status(); err != nil || !s.Ready {
-			return "the voter to be ready"
-		}
-		return ""
-	})
+	p.output(t, "format", "--cluster-id="+id, "--config", v.config, "--standalone")
+	v.run(t, p, "--access-file", filepath.Join(v.access, "member-0", "access.properties"))
 	return v
 }
 
 // as returns the arguments of a command that connects as a user.
 func (v secureVoter) as(user string, args ...string) []string {
-	return append(args, "--bootstrap-server", v.client, "--command-config", filepath.Join(v.access, "user-"+user, "client.properties"))
+	return append(args, "--bootstrap-server", v.client(), "--command-config", filepath.Join(v.access, "user-"+user, "client.properties"))
 }
 
 // released builds the quorum binary of a commit. The test is skipped in a clone without that commit.
@@ -87,7 +72,7 @@ func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
 				t.Skip("make interop installs this client")
 			}
 			v := startSecureVoter(t, quorum(), "--user team --role append --write-prefix team,a/")
-			got := test.program.output(t, filepath.Join(v.access, "user-team", test.properties), v.client)
+			got := test.program.output(t, filepath.Join(v.access, "user-team", test.properties), v.client())
 			var want string
 			var wantKeys, keys []string
 			for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
@@ -104,10 +89,10 @@ func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
 			if !slices.Equal(keys, wantKeys) {
 				t.Errorf("the log has the keys %q, want %q", keys, wantKeys)
 			}
-			if n := strings.Count(v.Text(), "Rejected a write outside"); n != 2*len(wantKeys) {
+			if n := strings.Count(v.process.Text(), "Rejected a write outside"); n != 2*len(wantKeys) {
 				t.Errorf("%d batches were audited, want two for each codec", n)
 			}
-			dump := quorum().output(t, "dump", v.data)
+			dump := quorum().output(t, "dump", v.dir)
 			for _, codec := range []string{"gzip", "snappy", "lz4", "zstd"} {
 				if strings.Count(dump, codec) <= strings.Count(dump, "-"+codec) {
 					t.Errorf("no stored batch is compressed with %s:\n%.3000s", codec, dump)
@@ -172,7 +157,7 @@ func TestABackupCertificateWorksWithEveryRelease(t *testing.T) {
 			if text := readFile(t, file); strings.Contains(text, "user.") {
 				t.Errorf("the backup's files hold users:\n%s", text)
 			}
-			test.backup.output(t, "backup", "run", location, "--once", "--bootstrap-controller", v.controller, "--access-file", file)
+			test.backup.output(t, "backup", "run", location, "--once", "--bootstrap-controller", v.controller(), "--access-file", file)
 			quorum().output(t, "backup", "verify", location)
 		})
 	}

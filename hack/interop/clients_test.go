@@ -38,22 +38,33 @@ func clients(t *testing.T) map[string]program {
 // voter runs a single voter with these lines of configuration, and returns its CLIENT listener.
 func voter(t *testing.T, lines ...string) string {
 	t.Helper()
-	host := newAddress()
-	client, health := host+":9092", host+":8080"
-	dir := filepath.Join(t.TempDir(), "data")
-	file := writeFile(t, "voter.properties", append([]string{
-		"node.id=0", "log.dirs=" + dir, "log.reserve.bytes=0", "controller.quorum.bootstrap.servers=" + host + ":9093",
-		fmt.Sprintf("listeners=CONTROLLER://%s:9093,CLIENT://%s,HEALTH://%s", host, client, health),
+	m := soleVoter(t, lines...)
+	quorum().output(t, "format", "--cluster-id", newUUID(), "--config", m.config, "--standalone")
+	m.run(t, quorum())
+	return m.client()
+}
+
+// soleVoter writes the configuration of a quorum's only voter, with more lines. It does not format its directory.
+func soleVoter(t *testing.T, lines ...string) *member {
+	t.Helper()
+	m := &member{address: newAddress(), dir: filepath.Join(t.TempDir(), "data")}
+	m.config = writeFile(t, "voter.properties", append([]string{
+		"node.id=0", "log.dirs=" + m.dir, "log.reserve.bytes=0", "controller.quorum.bootstrap.servers=" + m.controller(),
+		fmt.Sprintf("listeners=CONTROLLER://%s,CLIENT://%s,HEALTH://%s", m.controller(), m.client(), m.health()),
 	}, lines...)...)
-	quorum().output(t, "format", "--cluster-id", newUUID(), "--config", file, "--standalone")
-	quorum().start(t, "voter", "run", "--config", file)
+	return m
+}
+
+// run starts a sole voter with the program p, and waits until it is ready.
+func (m *member) run(t *testing.T, p program, flags ...string) {
+	t.Helper()
+	m.process = p.start(t, "voter", append([]string{"run", "--config", m.config}, flags...)...)
 	eventually(t, 30*time.Second, func() string {
-		if s, err := (&member{address: host}).status(); err != nil || !s.Ready {
+		if s, err := m.status(); err != nil || !s.Ready {
 			return "the voter to be ready"
 		}
 		return ""
 	})
-	return client
 }
 
 // No client loses a message that a Kafka broker would have accepted. A message that Kafka would reject

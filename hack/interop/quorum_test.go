@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -38,11 +39,14 @@ func (k kind) String() string {
 }
 
 // topic is the log that the members of a quorum agree on.
-type topic struct{ name, id string }
+type topic struct {
+	name string
+	id   raft.UUID
+}
 
 var (
-	performanceTest = topic{"__raft_performance_test", "AAAAAAAAAAAAAAAAAAAAAg"}
-	clusterMetadata = topic{"__cluster_metadata", "AAAAAAAAAAAAAAAAAAAAAQ"}
+	performanceTest = topic{"__raft_performance_test", raft.UUID{15: 2}}
+	clusterMetadata = topic{"__cluster_metadata", raft.UUID{15: 1}}
 )
 
 // cluster is one quorum of processes, ours and Kafka's.
@@ -153,7 +157,7 @@ func (c *cluster) configure(m *member) {
 	if m.kind == controller {
 		lines = append(lines, "metadata.max.idle.interval.ms=20")
 	} else {
-		lines = append(lines, "topic.name="+c.topic.name, "topic.id="+c.topic.id) // Kafka's raft server ignores them
+		lines = append(lines, "topic.name="+c.topic.name, "topic.id="+c.topic.id.String()) // Kafka's raft server ignores them
 	}
 	lines = append(lines, c.extra...)
 	m.config = writeFile(c.t, fmt.Sprintf("member-%d.properties", m.id), lines...)
@@ -206,8 +210,7 @@ func (c *cluster) start(members ...*member) {
 // restart kills a member that is not the leader, and starts it again.
 func (c *cluster) restart(m *member) {
 	c.t.Helper()
-	m.process.Send(syscall.SIGKILL)
-	<-m.process.Done
+	m.process.Kill()
 	c.start(m)
 }
 
@@ -257,7 +260,7 @@ func (c *cluster) ask(m *member) (view, bool) {
 		p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.PartitionMaxBytes = asked, 0, 1
 		req := kmsg.NewPtrFetchRequest()
 		req.ClusterID, req.MaxBytes = &c.id, 1
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic.name, TopicID: parseUUID(c.topic.id), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic.name, TopicID: c.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		resp, err := m.kafka.SeedBrokers()[0].Request(ctx, req)
 		cancel()
@@ -424,8 +427,7 @@ func (c *cluster) loseTail() {
 			return ""
 		})
 	}
-	m.process.Send(syscall.SIGKILL)
-	<-m.process.Done
+	m.process.Kill()
 	m.process = nil
 	tail, _ := c.log(m, math.MaxInt64)
 	c.tails = append(c.tails, tail)
@@ -503,14 +505,6 @@ func newUUID() string {
 	_, _ = rand.Read(b)
 	b[0] &= 0x7f // no '-' in front
 	return base64.RawURLEncoding.EncodeToString(b)
-}
-
-func parseUUID(s string) (id [16]byte) {
-	b, err := base64.RawURLEncoding.DecodeString(s)
-	if err != nil || len(b) != len(id) {
-		panic("no id: " + s)
-	}
-	return [16]byte(b)
 }
 
 // newAddress returns an unused loopback address.

@@ -97,11 +97,9 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 	}
 
 	for _, m := range c.members {
-		m.process.Send(syscall.SIGKILL)
-		<-m.process.Done
+		m.process.Kill()
 	}
-	sidecar.Send(syscall.SIGKILL)
-	<-sidecar.Done
+	sidecar.Kill()
 	cli.start(t, "sync", "sync", "routes/", files).Says(t, "Cannot load the keys")
 	routed(host)
 	t.Logf("interop: Traefik served %d route changes across a handoff and a killed leader, and routes without a quorum", changes)
@@ -209,8 +207,7 @@ func TestKilledSyncNeverShowsHalfATransaction(t *testing.T) {
 			p := quorum().start(t, "sync", "sync", prefix, files, "--bootstrap", d.bootstrap)
 			p.Says(t, "Updated the files")
 			time.Sleep(rand.N(50 * time.Millisecond))
-			p.Send(syscall.SIGKILL)
-			<-p.Done
+			p.Kill()
 		}
 		halt()
 		if len(seen) < kills/2 {

@@ -3,11 +3,9 @@
 package interop
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A goka View counts as recovered only when it gets the record just before the topic's end offset. A restore moves that
@@ -25,18 +23,8 @@ func TestGokaRecoversAfterARestore(t *testing.T) {
 	backup := t.TempDir()
 	cli.output(t, "backup", "run", backup, "--once", "--bootstrap-controller", strings.Replace(server, ":9092", ":9093", 1))
 
-	restored := &member{address: newAddress()}
-	config := writeFile(t, "restored.properties",
-		"node.id=0", "log.dirs="+filepath.Join(t.TempDir(), "data"), "log.reserve.bytes=0",
-		"controller.quorum.bootstrap.servers="+restored.controller(),
-		fmt.Sprintf("listeners=CONTROLLER://%s,CLIENT://%s,HEALTH://%s", restored.controller(), restored.client(), restored.health()))
-	quorum().output(t, "restore", backup, "--config", config)
-	quorum().start(t, "restored", "run", "--config", config)
-	eventually(t, 30*time.Second, func() string {
-		if s, err := restored.status(); err != nil || !s.Ready {
-			return "the restored voter to be ready"
-		}
-		return ""
-	})
+	restored := soleVoter(t)
+	quorum().output(t, "restore", backup, "--config", restored.config)
+	restored.run(t, quorum())
 	goka.start(t, "goka after the restore", restored.client(), clusterMetadata.name, "kept").Says(t, "recovered kept=on")
 }
