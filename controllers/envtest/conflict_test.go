@@ -58,10 +58,10 @@ var _ = Describe("An object with a conflicting name", func() {
 		}, SpecTimeout(time.Minute)),
 		Entry("a Service", func(ns string) client.Object {
 			return &corev1.Service{ObjectMeta: foreign(ns, "q-peers"), Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}}
-		}, SpecTimeout(time.Minute)),
+		}, long, SpecTimeout(time.Minute)),
 		Entry("a ServiceAccount", func(ns string) client.Object {
 			return &corev1.ServiceAccount{ObjectMeta: foreign(ns, "q-member")}
-		}, SpecTimeout(time.Minute)),
+		}, long, SpecTimeout(time.Minute)),
 		Entry("a Pod", func(ns string) client.Object {
 			return &corev1.Pod{ObjectMeta: foreign(ns, "q-0"), Spec: restricted}
 		}, SpecTimeout(time.Minute)),

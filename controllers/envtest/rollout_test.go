@@ -368,7 +368,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectRolled(ctx, mq, imageB)
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(BeEmpty())
 	},
-		Entry("with only voters", SpecTimeout(2*time.Minute), int32(0), int32(0)),
+		Entry("with only voters", long, SpecTimeout(2*time.Minute), int32(0), int32(0)),
 		Entry("while the quota rejects a second observer", SpecTimeout(2*time.Minute), int32(1), int32(1)),
 	)
 })
