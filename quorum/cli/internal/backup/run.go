@@ -193,128 +193,133 @@ func (p *process) unstored(cause error) error {
 	return fmt.Errorf("offsets %d to %d are committed, but not stored: %w", s.Offset, s.CommittedOffset-1, cause)
 }
 
-// session lasts as long as one observer, and tracks the chains that are written from that observer's
-// log.
-type session struct {
+// rotation tracks the chains that are written from one observer's log, and lasts as long as that
+// observer. Only the goroutine in follow uses it. Between its steps:
+//
+//   - current and next are each nil or set. Both are set only while one chain replaces another.
+//   - current has stored its base, so current.written is never nil.
+//   - abandonNext cancels next, and means nothing while next is nil.
+//   - Neither chain's closing channel is closed: rotate closes that of a chain that it replaces, and close the rest.
+type rotation struct {
 	*process
 	observer    *observer
 	current     *chainWriter // the chain whose base is complete; may be nil
 	next        *chainWriter // a new chain that is still writing its base, while the current one continues
 	abandonNext func()
 	writers     sync.WaitGroup
-	stored      int64 // the highest offset that a chain of this session has stored
+	stored      int64 // where the stored records of current end, or those of the last current chain
 }
 
-// follow runs one session, until ctx ends or the observer must be replaced.
+// follow starts an observer and stores its log, until ctx ends or the observer must be replaced.
 func (p *process) follow(ctx, writing context.Context) error {
 	o, err := p.startObserver(ctx)
 	if err != nil {
 		return err
 	}
 	defer o.stop()
-	s := &session{process: p, observer: o}
-	defer s.close()
+	r := &rotation{process: p, observer: o}
+	defer r.close()
 	for err == nil && sleep.For(ctx, pollInterval) {
-		err = s.step(writing)
+		err = r.step(writing)
 	}
 	if err == nil {
 		o.drain(writing)
 		p.health.heard(o.leaderHighWatermark())
 	}
-	if err == nil && s.current == nil {
-		_ = s.rotate(writing) // start a chain now, so that even a short-lived backup stores what it has
+	if err == nil && r.current == nil {
+		_ = r.rotate(writing) // start a chain now, so that even a short-lived backup stores what it has
 	}
 	return err
 }
 
-func (s *session) step(writing context.Context) error {
+func (r *rotation) step(writing context.Context) error {
 	select {
-	case <-s.observer.exited:
-		return s.observer.err
+	case <-r.observer.exited:
+		return r.observer.err
 	default:
 	}
-	s.health.heard(s.observer.leaderHighWatermark())
-	if err := s.rotate(writing); err != nil {
+	r.health.heard(r.observer.leaderHighWatermark())
+	if err := r.rotate(writing); err != nil {
 		return err
 	}
-	silence, why := s.observer.silence()
+	silence, why := r.observer.silence()
 	if silence < noContactAfter {
-		if dir, _ := s.observer.position(); dir != nil {
-			s.health.report(notFollowing, nil)
+		if dir, _ := r.observer.position(); dir != nil {
+			r.health.report(notFollowing, nil)
 		}
 	} else {
-		s.health.report(notFollowing, errors.New(why))
+		r.health.report(notFollowing, errors.New(why))
 	}
 	// The observer may hold the only copy of the newest records, so a silent leader is no reason to
 	// replace it until they are stored.
-	_, committed := s.observer.position()
-	switch drained := s.next == nil && (s.current == nil || s.stored >= committed); {
+	_, committed := r.observer.position()
+	switch drained := r.next == nil && (r.current == nil || r.stored >= committed); {
 	case drained && silence >= restartAfter:
 		return errors.New(why)
-	case s.observer.clockSteppedBack():
+	case r.observer.clockSteppedBack():
 		return errors.New("the clock stepped back, so the backup starts a new chain")
 	}
 	return nil
 }
 
-// rotate makes s.next the current chain once its base is stored. It also drops the chains that have
+// rotate makes r.next the current chain once its base is stored. It also drops the chains that have
 // ended, and starts a new chain when one is due.
-func (s *session) rotate(writing context.Context) error {
-	if w := s.next; w != nil && w.written.Load() != nil {
-		s.Log.Info("Stored the base of a new chain", "chain", w.path(), "offset", w.base.Offset, "bytes", w.written.Load().baseBytes)
-		s.checker.adopt(w)
-		if s.current != nil {
-			close(s.current.closing)
+func (r *rotation) rotate(writing context.Context) error {
+	if w := r.next; w != nil && w.written.Load() != nil {
+		r.Log.Info("Stored the base of a new chain", "chain", w.path(), "offset", w.base.Offset, "bytes", w.written.Load().baseBytes)
+		r.checker.adopt(w)
+		if r.current != nil {
+			close(r.current.closing)
 		}
-		s.current, s.next = w, nil
+		r.current, r.next = w, nil
 	}
-	if s.current != nil {
-		s.stored = s.current.written.Load().last.end
+	if r.current != nil {
+		r.stored = r.current.written.Load().last.end
 	}
-	for _, slot := range []**chainWriter{&s.current, &s.next} {
+	for _, slot := range []**chainWriter{&r.current, &r.next} {
 		if w := *slot; w != nil && w.ended() {
 			*slot = nil
 			if !logGone(w.err) {
 				return w.err
 			}
-			s.Log.Warn("Ended a chain early: its next records left the scratch directory before they were stored", "chain", w.path())
+			r.Log.Warn("Ended a chain early: its next records left the scratch directory before they were stored", "chain", w.path())
 		}
 	}
-	if base, ok := s.observer.base(); ok && s.next == nil && (s.current == nil || s.due(base)) {
-		w := s.newChain(s.observer, base)
+	if base, ok := r.observer.base(); ok && r.next == nil && (r.current == nil || r.due(base)) {
+		w := r.newChain(r.observer, base)
 		ctx, cancel := context.WithCancel(writing)
-		s.next, s.abandonNext = w, cancel
-		s.writers.Go(func() {
+		r.next, r.abandonNext = w, cancel
+		r.writers.Go(func() {
 			defer cancel()
 			w.err = w.run(ctx)
 			close(w.done)
-			s.checker.enqueue(w)
+			r.checker.enqueue(w)
 		})
 	}
 	return nil
 }
 
 // due reports whether the current chain should be replaced.
-func (s *session) due(base observedMark) bool {
-	w, stored := s.current, s.current.written.Load()
+func (r *rotation) due(base observedMark) bool {
+	w, stored := r.current, r.current.written.Load()
 	age := time.Since(w.started)
-	return age >= s.limits.chainAge || stored.last.number >= s.limits.chainObjects ||
-		base.snapshot.Offset > w.base.snapshot.Offset && stored.logBytes > max(s.limits.chainBytes, stored.baseBytes) ||
-		w.key.ID != s.currentKeys().current().ID ||
+	return age >= r.limits.chainAge || stored.last.number >= r.limits.chainObjects ||
+		base.snapshot.Offset > w.base.snapshot.Offset && stored.logBytes > max(r.limits.chainBytes, stored.baseBytes) ||
+		w.key.ID != r.currentKeys().current().ID ||
 		w.damaged.Load() && age >= recheckInterval
 }
 
 // close waits until the chains have stored what remains.
-func (s *session) close() {
-	if s.current != nil && s.next != nil && s.next.written.Load() == nil {
-		s.abandonNext() // storing the new base may take long, and the current chain has the same records
+func (r *rotation) close() {
+	if r.current != nil && r.next != nil && r.next.written.Load() == nil {
+		r.abandonNext() // storing the new base may take long, and the current chain has the same records
 	}
-	for _, w := range []*chainWriter{s.current, s.next} {
+	for _, w := range []*chainWriter{r.current, r.next} {
 		if w != nil {
 			close(w.closing)
 		}
 	}
-	s.writers.Wait()
+	r.writers.Wait()
 }
 
 func (w *chainWriter) ended() bool {
