@@ -272,7 +272,8 @@ func (o Observation) howToRecover() string {
 		return "If the disks are permanently lost, install the kind QuorumRecovery to recover from the remaining data: " +
 			"kubectl apply --server-side -k config/crd, from this release"
 	}
-	return fmt.Sprintf(`If the disks are permanently lost, see what a recovery would keep: echo '{"apiVersion":"%s","kind":"QuorumRecovery","metadata":{"generateName":"%s-","namespace":"%s"},"spec":{"quorumName":"%s"}}' | kubectl create -f -`,
+	return fmt.Sprintf(`If the disks are permanently lost, see what a recovery would keep: `+
+		`echo '{"apiVersion":"%s","kind":"QuorumRecovery","metadata":{"generateName":"%s-","namespace":"%s"},"spec":{"quorumName":"%s"}}' | kubectl create -f -`,
 		v1alpha1.GroupVersion, o.Want.Name, o.Want.Namespace, o.Want.Name)
 }
 
@@ -282,7 +283,8 @@ func (o Observation) howToAccept(v Verdict) string {
 	if a := o.Request.Accepted; a != "" && a != v.ID {
 		mismatch = fmt.Sprintf("spec.acceptedVerdict is %q, which is not the current verdict. ", a)
 	}
-	return mismatch + fmt.Sprintf(`%s. Make sure that the lost voters stay off, then accept: kubectl patch mqr -n %s %s --type merge -p '{"spec":{"acceptedVerdict":"%s"}}'`,
+	return mismatch + fmt.Sprintf(`%s. Make sure that the lost voters stay off, then accept: `+
+		`kubectl patch mqr -n %s %s --type merge -p '{"spec":{"acceptedVerdict":"%s"}}'`,
 		strings.ToUpper(v.Sentence()[:1])+v.Sentence()[1:], o.Want.Namespace, o.Request.Name, v.ID)
 }
 

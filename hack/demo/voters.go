@@ -147,7 +147,8 @@ func (d *demo) recoverQuorum(ctx context.Context) (*v1alpha1.Verdict, error) {
 			return "", nil
 		case accepted == nil || *accepted != v.ID:
 			d.load.GiveUp(v.LogEndOffset)
-			return "the recovery to begin", d.kubectl(ctx, "patch", "mqr", d.name, "-n", d.namespace, "--type=merge", "-p", fmt.Sprintf(`{"spec":{"acceptedVerdict":%q}}`, v.ID))
+			accept := fmt.Sprintf(`{"spec":{"acceptedVerdict":%q}}`, v.ID)
+			return "the recovery to begin", d.kubectl(ctx, "patch", "mqr", d.name, "-n", d.namespace, "--type=merge", "-p", accept)
 		}
 		return "the recovery to end", nil
 	})

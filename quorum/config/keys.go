@@ -36,11 +36,15 @@ var keys = []Key{
 	kafka(integer("node.id", "", 0, math.MaxInt32, func(c *Config, v int64) { c.NodeID = raft.NodeID(v) },
 		"ID of the member, unique in its quorum. It must match meta.properties.")).required(),
 	text("cluster.id", "", "1 to 128 printable characters without spaces", ValidClusterID, func(c *Config, v string) { c.ClusterID = v },
-		"ID of the quorum. If set, an empty directory is formatted at startup as by `quorum format --no-initial-controllers`, and a directory of another cluster is refused. A voter listed in `controller.quorum.voters` first waits for a response from all other voters, and exits with NOT_FORMATTED if they already know it. To start it without them, run `quorum format`. If unset, the directory must already be formatted."),
+		"ID of the quorum. If set, an empty directory is formatted at startup as by `quorum format --no-initial-controllers`, "+
+			"and a directory of another cluster is refused. A voter listed in `controller.quorum.voters` first waits for a response from all other voters, "+
+			"and exits with NOT_FORMATTED if they already know it. "+
+			"To start it without them, run `quorum format`. If unset, the directory must already be formatted."),
 	boolean("cluster.id.optional", "false", func(c *Config, v bool) { c.ClusterIDOptional = v },
 		"Accept requests from peers that carry no cluster ID. Use it only for peers that cannot send one."),
 	boolean("observer.only", "false", func(c *Config, v bool) { c.ObserverOnly = v },
-		"The member replicates the log and serves reads, but can never become a voter. A member that is already a voter stays one until `quorum voter remove`. Because no commit waits for it, it does not sync its disk before each fetch."),
+		"The member replicates the log and serves reads, but can never become a voter. A member that is already a voter stays one until "+
+			"`quorum voter remove`. Because no commit waits for it, it does not sync its disk before each fetch."),
 	kafka(enum("process.roles", "controller", []string{"controller"}, func(*Config, string) {},
 		"Accepted because Kafka's tools require it. Every member is what Kafka calls a controller.")),
 	kafka(text("broker.rack", "", "at most 249 characters", func(s string) bool { return len(s) <= 249 }, func(c *Config, v string) { c.Rack = v },
@@ -74,9 +78,12 @@ var keys = []Key{
 	kafka(custom("controller.quorum.voters", "", "ID@HOST:PORT,…", func(c *Config, v string) (err error) {
 		c.StaticVoters, err = parseVoters(v)
 		return err
-	}, "The voters of a quorum with kraft.version 0. Ignored once the log contains a voter set. Create new quorums with `quorum format --initial-controllers` instead.")),
+	}, "The voters of a quorum with kraft.version 0. Ignored once the log contains a voter set. "+
+		"Create new quorums with `quorum format --initial-controllers` instead.")),
 	kafka(boolean("controller.quorum.auto.join.enable", "false", func(c *Config, v bool) { c.AutoJoin = v },
-		"An observer adds itself as a voter once it has caught up. If the voter set has its node ID with another directory ID, it replaces that voter. The default is false, so that a lost disk does not go unnoticed; `quorum voter add` does the same manually. Set it to false before you restart a voter that was removed.")),
+		"An observer adds itself as a voter once it has caught up. If the voter set has its node ID with another directory ID, "+
+			"it replaces that voter. The default is false, so that a lost disk does not go unnoticed; "+
+			"`quorum voter add` does the same manually. Set it to false before you restart a voter that was removed.")),
 
 	kafka(text("log.dirs", "", "one absolute path", oneDir, func(c *Config, v string) { c.LogDir = v },
 		"The member's data directory. Required unless metadata.log.dir is set.")),
@@ -97,7 +104,8 @@ var keys = []Key{
 		"While the log and the snapshots together exceed this size, the oldest snapshot and the log before the next snapshot are "+
 			"deleted. The newest snapshot and the newest segment are always kept. A snapshot that another member is downloading is "+
 			"kept too, on two conditions: the log retained for it is no larger than the snapshot plus the growth that triggers four "+
-			"more, and the free space above log.reserve.bytes fits two more snapshots and the log between them. Capped at an eighth of the volume. 0 or less means no limit.")),
+			"more, and the free space above log.reserve.bytes fits two more snapshots and the log between them. "+
+			"Capped at an eighth of the volume. 0 or less means no limit.")),
 	kafka(millis("metadata.max.retention.ms", "604800000", -1, math.MaxInt64/int64(time.Millisecond),
 		func(c *Config, v time.Duration) { c.Retention = max(v, 0) },
 		"Snapshots older than this are deleted in the same way. 0 or less means no limit.")),

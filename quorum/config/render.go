@@ -59,9 +59,9 @@ Keys marked (K) have the same name and meaning in Kafka. This page is generated 
 |---|---|---|---|
 `)
 	for _, k := range keys {
-		mark, def := "", "`"+k.Default+"`"
+		suffix, def := "", "`"+k.Default+"`"
 		if k.Kafka {
-			mark = " (K)"
+			suffix = " (K)"
 		}
 		if k.Default == "" {
 			def = ""
@@ -69,7 +69,7 @@ Keys marked (K) have the same name and meaning in Kafka. This page is generated 
 		if k.Required {
 			def = "required"
 		}
-		fmt.Fprintf(&b, "| `%s`%s | %s | %s | %s |\n", k.Name, mark, shortType.Replace(k.Type), def, k.Doc)
+		fmt.Fprintf(&b, "| `%s`%s | %s | %s | %s |\n", k.Name, suffix, shortType.Replace(k.Type), def, k.Doc)
 	}
 	return b.String()
 }

@@ -168,16 +168,16 @@ func decodeText(in io.Reader) io.Reader {
 	if first, _ := begin.Peek(1); len(first) == 0 || first[0] < 0xef && first[0] != 0 {
 		return begin
 	}
-	mark, _ := begin.Peek(4)
+	prefix, _ := begin.Peek(4)
 	switch {
-	case bytes.HasPrefix(mark, []byte("\ufeff")):
+	case bytes.HasPrefix(prefix, []byte("\ufeff")):
 		_, _ = begin.Discard(3)
-	case bytes.Equal(mark, []byte{0xff, 0xfe, 0, 0}), bytes.Equal(mark, []byte{0, 0, 0xfe, 0xff}):
+	case bytes.Equal(prefix, []byte{0xff, 0xfe, 0, 0}), bytes.Equal(prefix, []byte{0, 0, 0xfe, 0xff}):
 		return &utf16Reader{err: errors.New("the input is UTF-32: convert it with iconv -f UTF-32 -t UTF-8")}
-	case bytes.HasPrefix(mark, []byte{0xff, 0xfe}):
+	case bytes.HasPrefix(prefix, []byte{0xff, 0xfe}):
 		_, _ = begin.Discard(2)
 		return &utf16Reader{in: begin, order: binary.LittleEndian}
-	case bytes.HasPrefix(mark, []byte{0xfe, 0xff}):
+	case bytes.HasPrefix(prefix, []byte{0xfe, 0xff}):
 		_, _ = begin.Discard(2)
 		return &utf16Reader{in: begin, order: binary.BigEndian}
 	}
