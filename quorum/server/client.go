@@ -14,7 +14,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -198,73 +197,6 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	return s.serveRead(r, read)
 }
 
-// serveRead passes a consumer's Fetch to the replica, and responds with the records.
-func (s *server) serveRead(r *request, read replica.Read) error {
-	return s.host.Post(func(l *Loop) {
-		ask(l, r, read, func(done replica.ReadResult) {
-			resp := &wire.ClientFetchResponse{
-				Error: done.Error, HighWatermark: done.HighWatermark, LogStart: done.LogStart,
-				ReadReplica: raft.None, Hint: l.hintFor(done.Header),
-			}
-			if done.Range == nil {
-				r.replyRecords(resp, wire.Extra{}, storage.Records{Bytes: shownTo(r, done.Records)})
-				return
-			}
-			s.readInBackground(r, func() (err error) {
-				var found storage.Records
-				if r.Splits() && r.Version >= preferredReadReplicaSince {
-					found, err = s.lastRead.find(s.now(), readKey{read.Offset, done.HighWatermark, read.MaxBytes}, done.Range.Find)
-				} else {
-					found.Bytes, err = done.Range.Read()
-					found.Bytes = shownTo(r, found.Bytes)
-				}
-				if errors.Is(err, replica.ErrOutdated) {
-					// A new snapshot has replaced the records, so start the read again. Use another goroutine, because
-					// posting may block and this one holds the semaphore s.reading.
-					s.host.Go(func() {
-						if s.serveRead(r, read) != nil {
-							r.drop()
-						}
-					})
-					return nil
-				}
-				if err == nil {
-					s.replyPaced(r, resp, found)
-				}
-				return err
-			})
-		})
-	})
-}
-
-// shownTo returns the records to send to the client of r. It hides control records from old clients,
-// which would deliver them to the application as data.
-func shownTo(r *request, records []byte) []byte {
-	if r.Version < preferredReadReplicaSince {
-		return record.HideControl(records)
-	}
-	return records
-}
-
-// readInBackground reads the log outside the loop, with bounded concurrency. A failed read only closes
-// the connection: the loop uses the disk constantly and detects real disk faults itself.
-func (s *server) readInBackground(r *request, read func() error) {
-	s.host.Go(func() {
-		select {
-		case s.reading <- struct{}{}:
-			defer func() { <-s.reading }()
-		case <-s.done:
-			r.drop()
-			return
-		}
-		if err := read(); err != nil {
-			s.Log.Warn("Could not read the log for a client", "peer", r.conn.Remote.String(), "err", err)
-			r.in.Close(err)
-			_ = s.host.Post((*Loop).Tick) // the replica exits if the read found corruption
-		}
-	})
-}
-
 const (
 	// maxReadWait limits how long a consumer's Fetch waits for records. It is short because kafkajs waits
 	// for the response when it closes. It also bounds how long a vanished client is tracked.
@@ -299,12 +231,13 @@ func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 				r.reply(resp)
 				return
 			}
-			s.readInBackground(r, func() (err error) {
-				if resp.Offset, resp.Timestamp, resp.LeaderEpoch, err = done.Search.Run(); err == nil {
+			s.readInBackground(logRead{r, func() (err error) {
+				resp.Offset, resp.Timestamp, resp.LeaderEpoch, err = done.Search.Run()
+				if err == nil {
 					r.reply(resp)
 				}
 				return err
-			})
+			}})
 		})
 	})
 }

@@ -33,8 +33,9 @@ type Loop struct {
 	trace   admin.Trace
 	pool    readerPool
 
-	waiting map[raft.RequestID]waiter // requests that await a result from the replica
-	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
+	waiting  map[raft.RequestID]waiter // requests that await a result from the replica
+	jobs     map[*replica.Job]struct{} // the replica's background jobs that are running
+	dueReads map[readKey][]logRead     // the consumers that the current event has woken; empty between events
 
 	fatal    *Fatal
 	stopping bool
@@ -66,6 +67,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 		guard:          fencing.New(r, s.dir.Log, s.raftConfig()),
 		waiting:        map[raft.RequestID]waiter{},
 		jobs:           map[*replica.Job]struct{}{},
+		dueReads:       map[readKey][]logRead{},
 		leaderContact:  -1,
 		currentAt:      -1,
 		lastLeaderSeen: s.now(),
@@ -184,6 +186,7 @@ func (l *Loop) apply(out replica.Output) {
 		delete(l.waiting, a.ID)
 		w.reply(a.Result)
 	}
+	l.startReads()
 	for _, send := range out.Sends {
 		var tag *wire.FetchTag
 		if fetch, ok := send.Request.(raft.FetchRequest); ok {

@@ -84,6 +84,7 @@ type server struct {
 	rackFromFile atomic.Pointer[string]                        // contents of RackFile
 
 	lastRead        readCache
+	lastResponse    wire.FetchCache
 	catchUps        catchUpPace
 	readers         *readers.Balancer
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers

@@ -371,7 +371,9 @@ func deadline(d time.Duration) time.Time {
 // against QueuedBytes.
 func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (frame []byte, size int, err error) {
 	defer c.awaited.Store(0)
-	s.await(c)
+	if !hasWholeFrame(in) {
+		s.await(c)
+	}
 	most := s.Limits.FrameBytes
 	if c.TLS != nil && !c.Authenticated {
 		most = Uncounted
@@ -424,6 +426,12 @@ func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (fram
 func (s *Server) await(c *Conn) {
 	c.awaited.Store(time.Now().UnixNano())
 	_ = c.net.SetReadDeadline(deadline(s.Limits.Frame))
+}
+
+// hasWholeFrame reports whether the next frame can be read without waiting, as most small requests can.
+func hasWholeFrame(in *bufio.Reader) bool {
+	buffered, _ := in.Peek(in.Buffered()) // cannot fail
+	return len(buffered) >= 4 && uint64(binary.BigEndian.Uint32(buffered)) <= uint64(len(buffered)-4)
 }
 
 // frameSize reads a length prefix.
