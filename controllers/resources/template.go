@@ -296,9 +296,10 @@ func (m *merge) container(s *corev1.PodSpec, image, configName string) {
 		m.addProblem("%s, livenessProbe and startupProbe are set by the operator; remove them", path("readinessProbe"))
 	}
 	// Liveness only checks the process, so that members are not restarted when the quorum loses its
-	// majority. Readiness requires a known leader and high watermark.
-	c.LivenessProbe = probe("/livez", 10, 6)
-	c.ReadinessProbe = probe("/readyz", 2, 2)
+	// majority. Readiness requires a known leader and high watermark. It is probed often, because a
+	// rolling update waits for it after every Pod.
+	c.LivenessProbe = probe("/livez", 10, 6, 2)
+	c.ReadinessProbe = probe("/readyz", 1, 4, 1)
 	m.containerSecurity(&c, path)
 	s.Containers = append([]corev1.Container{c}, s.Containers...)
 }
@@ -332,12 +333,12 @@ func (m *merge) seccomp(path string, p *corev1.SeccompProfile) {
 	}
 }
 
-func probe(path string, period, failures int32) *corev1.Probe {
+func probe(path string, period, failures, timeout int32) *corev1.Probe {
 	return &corev1.Probe{
 		ProbeHandler:     corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: path, Port: intstr.FromString("health"), Scheme: corev1.URISchemeHTTP}},
 		PeriodSeconds:    period,
 		FailureThreshold: failures,
-		TimeoutSeconds:   2,
+		TimeoutSeconds:   timeout,
 	}
 }
 
