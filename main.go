@@ -56,7 +56,7 @@ func run() error {
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
 	goruntime.MemProfileRate = 0 // no endpoint serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(20) // the heap is mostly cache, and Go's default would double it
+		debug.SetGCPercent(40) // the heap is mostly cache, and Go's default would double it
 	}
 	ctx := ctrl.SetupSignalHandler()
 	config := ctrl.GetConfigOrDie()

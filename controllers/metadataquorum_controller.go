@@ -157,14 +157,18 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 		r.poller.schedule(key, s.targets, s.backup.ip, r.next(refusedPoll))
 		return retry(err)
 	}
-	r.poller.reported(key, poll{s.targets, s.responses, s.backup.ip, s.backup.state})
+	last := poll{s.targets, s.responses, s.backup.ip, s.backup.state}
+	r.poller.reported(key, last)
 	wait := step.RequeueAfter
 	if out := outcomeOf(step, actErr); out.failed && out.stalled {
 		wait = max(wait, refusedPoll)
 	}
 	wait = r.next(wait, again)
 	if len(step.Actions) == 0 && !r.cacheMayBeStale(s.mq) {
-		r.poller.schedule(key, s.targets, s.backup.ip, wait)
+		steady := s.steady(step) && again == 0 && r.MaxPoll == 0
+		if !steady || !r.poller.scheduleChecks(key, last) {
+			r.poller.schedule(key, s.targets, s.backup.ip, wait)
+		}
 		return ctrl.Result{}, nil
 	}
 	priority := 0

@@ -357,15 +357,14 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 // wanted revision. That is trivially true if all running members have the wanted revision, as during a
 // restart.
 func (s *scope) placedAlike(pool string) bool {
-	wanted := s.stored(s.obs.Revision.Name)
 	running := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool { return !p.Running || v1alpha1.Pool(p.NodeID) != pool })
-	if wanted == nil || len(running) == 0 {
+	if s.revision(s.obs.Revision.Name) == nil || len(running) == 0 {
 		return false
 	}
 	others := slices.DeleteFunc(running, func(p plan.Pod) bool { return p.Revision == s.obs.Revision.Name })
 	return len(others) == 0 || slices.ContainsFunc(others, func(p plan.Pod) bool {
-		other := s.stored(p.Revision)
-		return other != nil && resources.PlacedAlike(s.mq.Name, pool, wanted, other)
+		wanted, other := s.stored(s.obs.Revision.Name), s.stored(p.Revision)
+		return wanted != nil && other != nil && resources.PlacedAlike(s.mq.Name, pool, wanted, other)
 	})
 }
 
