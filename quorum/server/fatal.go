@@ -39,7 +39,8 @@ func fatalOf(dir string, err error) *Fatal {
 	var fault *storage.Fault
 	switch {
 	case errors.As(err, &fault) && fault.Token == storage.NotFormatted:
-		return &Fatal{NotFormatted, fmt.Sprintf("%s is not formatted: run `quorum format --cluster-id ID --config FILE` once, or set cluster.id to let it join an existing quorum", dir), err}
+		const advice = "run `quorum format --cluster-id ID --config FILE` once, or set cluster.id to let it join an existing quorum"
+		return &Fatal{NotFormatted, fmt.Sprintf("%s is not formatted: %s", dir, advice), err}
 	case errors.As(err, &fault):
 		return &Fatal{raft.FatalReason(fault.Token), fault.Message, err}
 	case errors.Is(err, storage.ErrDiskFull):
