@@ -176,7 +176,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.CheckPod:
 		return r.checkPod(ctx, s, a)
 	case plan.DeleteFormatPod:
-		return r.delete(ctx, podOf(mq, a.Pod), a.UID)
+		return r.deleteFormatPod(ctx, s, a)
 	case plan.MarkLeaving:
 		return r.markLeaving(ctx, mq, a)
 	case plan.StopMembers:
@@ -545,12 +545,23 @@ func (r *MetadataQuorumReconciler) acceptClaim(ctx context.Context, mq *v1alpha1
 }
 
 // delete deletes an object, provided that it still has this UID.
-func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object, uid types.UID) error {
-	err := r.Delete(ctx, obj, client.Preconditions{UID: &uid}, client.PropagationPolicy(metav1.DeletePropagationBackground))
+func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object, uid types.UID, options ...client.DeleteOption) error {
+	options = append(options, client.Preconditions{UID: &uid}, client.PropagationPolicy(metav1.DeletePropagationBackground))
+	err := r.Delete(ctx, obj, options...)
 	if client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("delete %s: %w", klog.KObj(obj), err)
 	}
 	return nil
+}
+
+// deleteFormatPod gives no grace period to a Pod whose work has succeeded. The API server does the same once the
+// kubelet has reported the Pod's phase, but that takes seconds longer, and the member waits for the PVC meanwhile.
+func (r *MetadataQuorumReconciler) deleteFormatPod(ctx context.Context, s *scope, a plan.DeleteFormatPod) error {
+	succeeded := func(p plan.FormatPod) bool { return p.UID == a.UID && p.Phase == corev1.PodSucceeded }
+	if slices.ContainsFunc(s.obs.FormatPods, succeeded) {
+		return r.delete(ctx, podOf(s.mq, a.Pod), a.UID, client.GracePeriodSeconds(0))
+	}
+	return r.delete(ctx, podOf(s.mq, a.Pod), a.UID)
 }
 
 // evict deletes a Pod through the Eviction API, so that the PDB prevents a race with a node drain or a
