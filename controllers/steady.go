@@ -34,11 +34,11 @@ func (s *scope) steady(step plan.Step) bool {
 // scheduleChecks is like schedule, for a steady quorum whose responses were just reported. It reports false, and
 // schedules nothing, unless those responses are healthy.
 func (p *poller) scheduleChecks(key types.NamespacedName, last poll) bool {
-	if last.missed() || !last.healthy() {
-		return false
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.ctx == nil || last.missed() || !last.healthy() {
+		return false
+	}
 	q := p.quorum(key)
 	q.cancel()
 	p.checkLater(key, q, last, checksPerPeriod)
@@ -66,9 +66,6 @@ func (p *poller) unchanged(last poll) bool {
 	p.mu.Lock()
 	ctx := p.ctx
 	p.mu.Unlock()
-	if ctx == nil || ctx.Err() != nil {
-		return false
-	}
 	p.slots <- struct{}{}
 	defer func() { <-p.slots }()
 	before := leaderOf(last.responses)
