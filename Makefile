@@ -211,7 +211,7 @@ bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times;
 	$(call side-by-side,peers,$(SYSTEMS))
 
 .PHONY: bench-readers
-bench-readers: SYSTEMS = etcd,nats,ours,bare
+bench-readers: SYSTEMS = etcd,nats,ours
 bench-readers: ## Compare 10 to 5,000 readers on default limits with the watchers of etcd and NATS; SYSTEMS=ours skips those
 	$(call side-by-side,fanout,$(SYSTEMS))
 

@@ -32,8 +32,9 @@
 // # Reading order
 //
 // host.go, loop.go and request.go are the frame. client.go and controller.go handle the requests of the CLIENT and
-// CONTROLLER listeners. open.go, process.go and listeners.go start and stop the process.
-// fencing.go and firststart.go connect package fencing to the network. Package access authenticates and authorizes callers.
+// CONTROLLER listeners, and reads.go serves consumers. open.go, process.go and listeners.go
+// start and stop the process. fencing.go and firststart.go connect package fencing to the network. Package access
+// authenticates and authorizes callers.
 //
 // Do not rely on this package: it may change with any release.
 package server
