@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -44,7 +45,7 @@ func (d *directory) checkRoot() error {
 }
 
 func (d *directory) Put(_ context.Context, name string, data []byte) error {
-	if err := d.checkRoot(); err != nil {
+	if err := errors.Join(checkName(name), d.checkRoot()); err != nil {
 		return err
 	}
 	if err := d.fs.MkdirAll(path.Join(d.root, path.Dir(name))); err != nil {
@@ -117,7 +118,18 @@ func (d *directory) walk(ctx context.Context, dir string, visit func(string, int
 	return ctx.Err()
 }
 
+// checkName rejects an absolute name, and one that leads out of the root.
+func checkName(name string) error {
+	if !filepath.IsLocal(name) {
+		return fmt.Errorf("object name %q is not a relative path inside the backup", name)
+	}
+	return nil
+}
+
 func (d *directory) Delete(_ context.Context, name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
 	if err := d.fs.Remove(path.Join(d.root, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -275,6 +275,14 @@ func TestAShareThatCannotSyncDirectories(t *testing.T) {
 	}
 }
 
+func TestNamesOutsideTheDirectoryAreRejected(t *testing.T) {
+	s := &directory{fs: vfs.OS, root: t.TempDir()}
+	for _, name := range []string{"/a/b", "../a", "a/../../b", ""} {
+		wantError(t, s.Put(t.Context(), name, nil), "not a relative path")
+		wantError(t, s.Delete(t.Context(), name), "not a relative path")
+	}
+}
+
 func TestALoopOfLinksEndsTheWalk(t *testing.T) {
 	dir := t.TempDir()
 	if err := errors.Join(os.Symlink(".", dir+"/a"), os.Symlink(".", dir+"/b"), os.Symlink("self", dir+"/self")); err != nil {
