@@ -13,9 +13,10 @@ import (
 	"strconv"
 	"strings"
 
-	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
 // quorum is a binary of this project. The benchmark uses only its released interfaces, so any release
