@@ -102,13 +102,22 @@ func TestSeedsThatFailed(t *testing.T) {
 // seeds beyond those of TestSimulation.
 func TestEverythingHappens(t *testing.T) {
 	needs(t, flagLong, "make sim")
+	suits := func(i int, p plan) bool { // the last plans are chosen for events that few plans can cause
+		switch {
+		case i >= 280:
+			return p.every[fullDisk] != 0 && p.ballast != 0
+		case i >= 200:
+			return p.every[upgrade] != 0
+		}
+		return true
+	}
 	seed := uint64(20_000)
 	total := runAll(t, func(i int) (plan, bool) {
-		for i >= 200 && draw(seed).every[upgrade] == 0 { // few plans raise kraft.version, and few of those truncate the upgrade
+		for !suits(i, draw(seed)) {
 			seed++
 		}
 		seed++
-		return draw(seed - 1), i < 280
+		return draw(seed - 1), i < 320
 	})
 	for k, n := range total.counts.faults {
 		if n < 10 {
