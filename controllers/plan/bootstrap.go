@@ -245,7 +245,7 @@ func format(o Observation) (Step, bool) {
 			cause = cmp.Or(cause, why) // the Pods usually have the same problem
 			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > o.stallsAfter(fp.Problem) ||
 				age > o.Want.MemberTimeout) {
-				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why)
+				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why) + o.misplacedAdvice(*c)
 			}
 		case due && !replaceable(o):
 			waits = append(waits, "revision "+o.Revision.Name)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,6 +43,17 @@ func (o Observation) placementCorrected(c Claim) bool {
 	}
 	return p.Problem == corev1.PodReasonUnschedulable && strings.Contains(strings.ToLower(p.Detail), "volume") &&
 		o.Now.Sub(p.Created) > problemGrace
+}
+
+// misplacedAdvice tells how to replace an initial voter's PVC whose volume is in the wrong place, if the
+// other voters have started without it. Operators up to 0.3.0 let them. The operator does not delete the
+// PVC itself, because it deletes no volume of a quorum that has run.
+func (o Observation) misplacedAdvice(c Claim) string {
+	if !o.Identity.Sealed || !LeaderConfirmed(o) || !o.placementCorrected(c) {
+		return ""
+	}
+	return fmt.Sprintf(". The quorum runs without this voter. To give it a new volume, run: kubectl delete pvc -n %s %s --wait=false",
+		o.Want.Namespace, c.Name)
 }
 
 // correctClaims deletes the PVCs of an unsealed quorum that were created for a wrong spec.

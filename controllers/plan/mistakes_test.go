@@ -41,6 +41,19 @@ func TestMistakeHistories(t *testing.T) {
 	}
 }
 
+// Release 0.3.0 starts four of five voters, and the volume of the fifth is in the wrong zone.
+func TestAMisplacedVoterOfAStartedQuorumIsReplacedAsAdvised(t *testing.T) {
+	advised := false
+	failure := playMistakes(7474, func(o Observation) Step {
+		s := Next(o)
+		advised = advised || strings.Contains(s.Message, "To give it a new volume")
+		return s
+	})
+	if failure != "" || !advised {
+		t.Errorf("advised: %v; %s", advised, failure)
+	}
+}
+
 // Each planted bug hides a fact from the planner, or drops a precondition.
 func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
 	blind := func(hide change) func(Observation) Step {
@@ -99,11 +112,18 @@ func playMistakes(seed uint64, plan func(Observation) Step) (failure string) {
 		failure = fmt.Sprintf(format, args...)
 		panic(failure)
 	})
+	startedByRelease := false
 	m.plan = func(o Observation) Step {
 		if m.released {
-			return planAsReleased(o)
+			s := planAsReleased(o)
+			startedByRelease = startedByRelease || !m.started && slices.ContainsFunc(s.Actions, is[RecordFormatted])
+			return s
 		}
-		return plan(o)
+		s := plan(o)
+		if startedByRelease {
+			m.deleteMisplacedClaim(s.Message)
+		}
+		return s
 	}
 	m.refuses = func(a Action) bool { return is[ResizeClaim](a) && m.want.Size == tooLarge }
 	curable := m.makeMistakes(random)
@@ -184,6 +204,13 @@ func (m *model) leftHalfStarted() bool {
 		}
 	}
 	return present < len(claims[0].Initial) || formatted > 0 && formatted < present
+}
+
+// deleteMisplacedClaim follows the advice for a voter without which release 0.3.0 has started the quorum.
+func (m *model) deleteMisplacedClaim(message string) {
+	if _, command, ok := strings.Cut(message, "To give it a new volume, run: kubectl delete pvc -n "+m.want.Namespace); ok {
+		m.claims[strings.Fields(command)[0]].Deleting = true
+	}
 }
 
 // editSpec changes one field, to a wrong or a right value.
