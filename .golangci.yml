@@ -223,4 +223,4 @@ formatters:
   settings:
     gci:
       custom-order: true
-      sections: [standard, default, "prefix(k8s.io,sigs.k8s.io)", localmodule, blank, dot]
+      sections: [standard, default, "prefix(k8s.io,sigs.k8s.io)", prefix(github.com/kraft-operator/kraft-operator), blank, dot]
