@@ -132,7 +132,8 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 	},
 	{
 		name: "producers are remembered beyond a truncation", within: 100, finds: []string{"AckedOnce", "CommitsAfterHealing", "ValuesNotStuck"},
-		edits: []edit{{"replica/replica.go", "	if r.producers.Truncate(t.Offset) {", "	if BUG || r.producers.Truncate(t.Offset) {"}},
+		edits:   []edit{{"replica/replica.go", "	if r.producers.Truncate(t.Offset) {", "	if BUG || r.producers.Truncate(t.Offset) {"}},
+		arrange: returningLeaders,
 	},
 	{
 		name: "a second voter change begins before the first is committed", within: 60, finds: []string{"OneChangeAtATime"},
@@ -270,6 +271,14 @@ func manySnapshots(p *plan) {
 	p.voters, p.observers, p.operations, p.think, p.segmentBytes = 3, 1, 400, 10*time.Millisecond, 2000
 	p.snapshots = snapshotPlan{bytes: 2000, retained: 1, maxBytes: 1000, job: 10 * time.Millisecond}
 	p.every[isolate], p.down = 3*time.Second, 2*time.Second
+}
+
+// returningLeaders makes leaders lose uncommitted records and lead again, without a restart that would rebuild their state.
+func returningLeaders(p *plan) {
+	p.voters, p.operations, p.think, p.window = 3, 1000, 20*time.Millisecond, 5
+	p.electionTimeout, p.fetchTimeout, p.fetchMaxWait = 100*time.Millisecond, 300*time.Millisecond, 100*time.Millisecond
+	p.delayMean, p.flushMean, p.flushLate, p.loss = time.Millisecond, time.Millisecond, 0, 0
+	p.every = [faultKinds]time.Duration{isolate: time.Second, handoff: 300 * time.Millisecond}
 }
 
 // assertionsOff disables the core's own checks, because the oracle must find the bugs by itself.
