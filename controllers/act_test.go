@@ -243,3 +243,27 @@ func TestASecondPDBIsReportedWithTheNameOfOurs(t *testing.T) {
 		t.Errorf("got %v, want a refusal that names q-voters", err)
 	}
 }
+
+// A format Pod that still runs may be writing to the PVC, so it must have stopped before it disappears.
+func TestOnlyASucceededFormatPodIsDeletedAtOnce(t *testing.T) {
+	for phase, want := range map[corev1.PodPhase]bool{corev1.PodSucceeded: true, corev1.PodRunning: false, corev1.PodPending: false} {
+		var options client.DeleteOptions
+		r := &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
+			Delete: func(_ context.Context, _ client.WithWatch, _ client.Object, given ...client.DeleteOption) error {
+				options.ApplyOptions(given)
+				return nil
+			},
+		})}
+		s := scopeWithRevision(t)
+		s.obs.FormatPods = []plan.FormatPod{{UID: "other", Phase: corev1.PodSucceeded}, {UID: "u", Phase: phase}}
+		if err := r.execute(t.Context(), s, plan.DeleteFormatPod{Pod: "q-format-0", UID: "u"}); err != nil {
+			t.Fatal(err)
+		}
+		if options.Preconditions == nil || *options.Preconditions.UID != "u" {
+			t.Errorf("%s: the deletion does not require the Pod's UID", phase)
+		}
+		if got := options.GracePeriodSeconds != nil && *options.GracePeriodSeconds == 0; got != want {
+			t.Errorf("%s: deleted without a grace period: %v, want %v", phase, got, want)
+		}
+	}
+}
