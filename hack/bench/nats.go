@@ -28,7 +28,9 @@ func (n nats) command(_ context.Context, c *cluster, m *member) ([]string, error
 		routes = append(routes, strconv.Quote("nats://"+v.Peer))
 	}
 	file := m.Dir + ".conf"
-	text := fmt.Sprintf("server_name: n%d\nlisten: %q\nhttp: %q\njetstream {store_dir: %q, sync_interval: always}\n"+
+	// By default a bucket allows 1,000 watchers.
+	text := fmt.Sprintf("server_name: n%d\nlisten: %q\nhttp: %q\n"+
+		"jetstream {store_dir: %q, sync_interval: always, limits {default_max_consumers: -1}}\n"+
 		"cluster {name: bench, listen: %q, routes: [%s]}\n", m.ID, m.Client, m.Admin, m.Dir, m.Peer, strings.Join(routes, ", "))
 	return []string{n.program, "--config", file}, os.WriteFile(file, []byte(text), 0o600)
 }
