@@ -147,9 +147,12 @@ SINGLE_THREADED = raft|record|replica|sim|state|storage
 # These tests pass tens of megabytes through one goroutine, which the race detector makes very slow.
 RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS),invariants -short -timeout=20m
+# Go 1.26 runs all timers of a synctest bubble with one race detector context, and crashes if two threads do that at once
+# (go.dev/issue/78156). The detector compares the order of goroutines, so it also finds races on one thread.
+ONE_THREAD = -cpu=1 -parallel=2
 .PHONY: race
 race: ## Run the quorum's concurrent tests with the race detector, and the core's with its expensive assertions
-	$(RACE) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
+	$(RACE) $(ONE_THREAD) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
 	$(RACE) ./quorum/storage -run '^TestReads(Concurrent|During)'
 	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
