@@ -142,10 +142,12 @@ func TestReadsDuringCompactionAndCleaning(t *testing.T) {
 						runtime.Gosched()
 					}
 				}
-				// Seven keys are written in rotation, so each key's newest record is within the last seven offsets
-				// below the limit, or later.
+				if infos := d.Checkpoints(); len(infos) > 0 && infos[len(infos)-1].ID.Offset > upTo {
+					continue // that checkpoint may have only newer records of a key
+				}
+				// Seven keys are written in rotation, so each key's newest record is within the last seven offsets.
 				for key, offset := range seen {
-					if upTo-from >= 14 && offset < upTo-7 && offset < highWatermark.Load()-2000 {
+					if offset < upTo-7 {
 						t.Errorf("read from %d below %d: newest of %s is %d", from, upTo, key, offset)
 					}
 				}
@@ -168,7 +170,8 @@ func TestReadsDuringCompactionAndCleaning(t *testing.T) {
 	})
 	var jobs sync.WaitGroup
 	var compacting atomic.Bool
-	for i := range 400 {
+	// On a busy machine, the first compaction can take longer than 400 appends.
+	for i := 0; i < 400 || d.Log.Start() == 0 && i < 40_000; i++ {
 		mustAppend(t, d, overwriting(d.Log.End(), 1, 3, 50))
 		if i%3 == 0 {
 			highWatermark.Store(mustFlush(t, d))
