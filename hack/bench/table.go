@@ -30,19 +30,21 @@ var (
 	operations   = unit{"ops/s", "operations/s"}
 	operationP50 = unit{"op-p50-ms", "p50, ms"}
 	operationP99 = unit{"op-p99-ms", "p99, ms"}
-	loadTime     = unit{"load-ms", "time, ms"}
+	loadTime     = unit{"load-ms", "at once, ms"}
+	laterLoad    = unit{"later-load-ms", "after 5 s, ms"}
 )
 
 func tableScenarios() []scenario {
 	kinds, etcd := []kind{etcdKind, oursKind}, cell{entrant: string(etcdKind)}
 	rows := []row{show(operations, atLeast(1, etcd)), show(operationP50, atMost(1, etcd)), show(operationP99)}
+	loads := []row{show(loadTime, atMost(1, etcd)), show(laterLoad, atMost(1, etcd))}
 	return []scenario{
 		{"table=get", "linearizable get, 1 client", kinds, onStores(1, 1, false), rows},
 		{"table=get16", "linearizable get, 16 clients", kinds, onStores(16, 16, false), rows},
 		{"table=cas", "compare-and-set, 1 writer", kinds, onStores(1, 1, true), rows},
 		{"table=cas16", "compare-and-set, 16 writers on 16 keys", kinds, onStores(16, 16, true), rows},
 		{"table=cas16hot", "compare-and-set, 16 writers on one key", kinds, onStores(16, 1, true), rows},
-		{"table=load", "load all keys, each written 50 times", kinds, loadKeys, []row{show(loadTime, atMost(1, etcd))}},
+		{"table=load", "load all keys, each written 50 times", kinds, loadKeys, loads},
 	}
 }
 
@@ -129,6 +131,7 @@ func counterOf(value []byte) int {
 func incremented(value []byte) []byte { return strconv.AppendInt(nil, int64(counterOf(value)+1), 10) }
 
 // loadKeys writes each key 50 times, and measures how long a new client takes to get all current values.
+// It loads them twice: at once, while our snapshots lag behind the log, and when they have caught up.
 func loadKeys(ctx context.Context, c *cluster) (figures, error) {
 	leader, err := c.up(ctx, earlyElection)
 	if err != nil {
@@ -146,12 +149,23 @@ func loadKeys(ctx context.Context, c *cluster) (figures, error) {
 	if err := c.catchUp(ctx, c.members...); err != nil {
 		return nil, err
 	}
+	first, err := timeLoad(ctx, c, leader)
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(5 * time.Second)
+	later, err := timeLoad(ctx, c, leader)
+	return figures{loadTime: first, laterLoad: later}, err
+}
+
+// timeLoad returns how many milliseconds a new client takes to get all current values.
+func timeLoad(ctx context.Context, c *cluster, leader *member) (float64, error) {
 	began := now()
 	n, err := c.system.(keyValueSystem).loadAll(ctx, c, leader)
 	if err == nil && n != c.options.tableKeys {
 		err = fmt.Errorf("loaded %d keys of %d", n, c.options.tableKeys)
 	}
-	return figures{loadTime: milliseconds(now() - began)}, err
+	return milliseconds(now() - began), err
 }
 
 func openTable(ctx context.Context, c *cluster, leader *member) (*quorumclient.Table, error) {
