@@ -108,7 +108,7 @@ func expectNewDirectoryID(ctx context.Context, mq *v1alpha1.MetadataQuorum, id i
 }
 
 var _ = Describe("A quorum that is deleted", func() {
-	It("keeps its PVCs, and has its data when it is applied again", func(ctx SpecContext) {
+	It("keeps its PVCs, and has its data when it is applied again", long, func(ctx SpecContext) {
 		builder := newQuorum().observers(1)
 		op, mq := builder.start(ctx)
 		live := expectCurrent(ctx, mq)

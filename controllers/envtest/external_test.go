@@ -28,7 +28,7 @@ import (
 )
 
 var _ = Describe("Clients outside the cluster", func() {
-	It("connect through node ports and load balancers, whose addresses can change without a restart", func(ctx SpecContext) {
+	It("connect through node ports and load balancers, whose addresses change without a restart", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		inside := startAppender(ctx, mq)

@@ -20,7 +20,7 @@ import (
 
 // Helm 4 and Flux both use the library kstatus to judge a resource.
 var _ = Describe("Helm's --wait and Argo CD's health check", func() {
-	It("wait for a quorum, and for a paused one only if it has pending changes", func(ctx SpecContext) {
+	It("wait for a quorum, and for a paused one only if it has pending changes", long, func(ctx SpecContext) {
 		program, err := exec.CommandContext(ctx, "../../hack/tools/program", "helm").Output()
 		if err != nil && os.Getenv("CI") == "" {
 			Skip("there is no helm")

@@ -227,7 +227,7 @@ var _ = Describe("Ready", func() {
 		}
 	}, SpecTimeout(5*time.Minute), slow)
 
-	It("waits for a new security mode and for a new user, and stalls without a password", func(ctx SpecContext) {
+	It("waits for a new security mode and for a new user, and stalls without a password", long, func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		plaintext := uidsOf(ctx, mq)

@@ -154,7 +154,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(readAll(ctx, mq, "kept")).To(Equal([]string{"kept"}))
 	}, SpecTimeout(5*time.Minute))
 
-	It("stays in plaintext while the operator may not read Secrets, or a Secret has another owner", func(ctx SpecContext) {
+	It("stays in plaintext while the operator may not read Secrets, or a Secret has another owner", long, func(ctx SpecContext) {
 		ns, role := newNamespace(ctx), &oldRole{}
 		startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { role.Reader, r.APIReader = r.APIReader, role }))
 		mq := testQuorum(ns, "q").voters(1).create(ctx)

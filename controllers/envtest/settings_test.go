@@ -60,7 +60,7 @@ var _ = Describe("Settings of the spec", func() {
 		}).WithContext(ctx).WithPolling(500 * time.Millisecond).Should(HaveValue(BeEquivalentTo(1)))
 	})
 
-	It("add labels and annotations to existing objects, and remove them", func(ctx SpecContext) {
+	It("add labels and annotations to existing objects, and remove them", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).mode(v1alpha1.ModeTLS)

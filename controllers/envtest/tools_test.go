@@ -97,7 +97,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", func(ctx SpecContext) {
+	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", long, func(ctx SpecContext) {
 		b := newQuorum().observers(1)
 		op, mq := b.start(ctx)
 		before := expectCurrent(ctx, mq)

@@ -233,7 +233,7 @@ var _ = Describe("A voter's disk", func() {
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is exchanged when a user deletes a healthy voter's PVC, and the new voter joins first", func(ctx SpecContext) {
+	It("is exchanged when a user deletes a healthy voter's PVC, and the new voter joins first", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)

@@ -101,7 +101,7 @@ var _ = Describe("The operator's writes", func() {
 })
 
 var _ = Describe("A member whose disk is damaged", func() {
-	It("gets a new disk if it cannot repair the old one, which is kept", func(ctx SpecContext) {
+	It("gets a new disk if it cannot repair the old one, which is kept", long, func(ctx SpecContext) {
 		_, mq := newQuorum().start(ctx)
 		live := expectCurrent(ctx, mq)
 		victim := (live.Status.Leader.NodeID + 1) % 3
