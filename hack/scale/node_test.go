@@ -23,7 +23,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// node runs every Pod immediately. Its fake members have no log: each reports that it is caught up,
+// node binds every PVC and runs every Pod immediately. Its fake members have no log: each reports that it is caught up,
 // and voter 0 leads.
 type node struct {
 	client.Client
@@ -57,6 +57,16 @@ func (n *node) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, er
 	}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{container}
 	return ctrl.Result{}, n.Status().Update(ctx, &pod)
+}
+
+// bind marks a PVC as bound. The operator would otherwise read its events every minute, to find out why it is pending.
+func (n *node) bind(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	var pvc corev1.PersistentVolumeClaim
+	if err := n.Get(ctx, req.NamespacedName, &pvc); err != nil || pvc.Status.Phase == corev1.ClaimBound {
+		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	pvc.Status.Phase, pvc.Status.Capacity = corev1.ClaimBound, pvc.Spec.Resources.Requests
+	return ctrl.Result{}, n.Status().Update(ctx, &pvc)
 }
 
 // start serves a member's status on a loopback address of its own.

@@ -32,6 +32,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
@@ -157,7 +158,9 @@ func startCluster(b *testing.B, audit string) (*envtest.Environment, *node) {
 	mgr, err := ctrl.NewManager(admin, ctrl.Options{Scheme: scheme, Metrics: metricsserver.Options{BindAddress: "0"}})
 	must(b, err)
 	n := &node{Client: mgr.GetClient(), cleanup: b.Cleanup}
-	must(b, ctrl.NewControllerManagedBy(mgr).For(&corev1.Pod{}).WithOptions(controller.Options{MaxConcurrentReconciles: 16, SkipNameValidation: new(true)}).Complete(n))
+	options := controller.Options{MaxConcurrentReconciles: 16, SkipNameValidation: new(true)}
+	must(b, ctrl.NewControllerManagedBy(mgr).For(&corev1.Pod{}).WithOptions(options).Complete(n))
+	must(b, ctrl.NewControllerManagedBy(mgr).For(&corev1.PersistentVolumeClaim{}).WithOptions(options).Complete(reconcile.Func(n.bind)))
 	ended := make(chan error, 1)
 	go func() { ended <- mgr.Start(b.Context()) }()
 	b.Cleanup(func() { must(b, <-ended) })
