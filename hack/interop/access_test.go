@@ -60,9 +60,7 @@ func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
 		name, needs, properties, denied string
 		program                         program
 	}{
-		{"Java", "KAFKA_LIB", "client.properties", "TopicAuthorizationException", program{
-			"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", os.Getenv("KAFKA_LIB") + "/*", "clients/Prefix.java",
-		}},
+		{"Java", "KAFKA_LIB", "client.properties", "TopicAuthorizationException", append(java(), "clients/Prefix.java")},
 		{"librdkafka", "CLIENTS_PYTHON", "librdkafka.properties", "TOPIC_AUTHORIZATION_FAILED", program{
 			os.Getenv("CLIENTS_PYTHON"), "clients/prefix.py",
 		}},

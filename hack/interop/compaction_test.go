@@ -26,7 +26,7 @@ func TestExamplesReadEveryKeyThroughACompaction(t *testing.T) {
 		run         program
 		findsEnd    kmsg.Key // the request from which the program learns where to stop
 	}{
-		{"Flags.java", lib, program{"java", "-XX:TieredStopAtLevel=1", "-cp", lib + "/*"}, kmsg.ListOffsets},
+		{"Flags.java", lib, java(), kmsg.ListOffsets},
 		{"flags.py", python, program{python}, kmsg.ListOffsets},
 		{"flags.js", os.Getenv("NODE_PATH"), program{"node"}, kmsg.Produce},
 	} {

@@ -37,7 +37,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 	}{
 		{"sh", "example.sh", kcat, program{"sh", "-e"}},
 		{"go", "example.go", "go", program{"go", "run"}},
-		{"java", "Example.java", lib, program{"java", "-XX:TieredStopAtLevel=1", "-cp", lib + "/*"}},
+		{"java", "Example.java", lib, java()},
 		{"python", "example.py", python, program{python}},
 		{"js", "example.js", os.Getenv("NODE_PATH"), program{"node"}},
 	} {

@@ -33,7 +33,7 @@ func heard(p *process) (offsets []int64) {
 // by. When the first closes, the other resumes from its offset, also across a handoff of the quorum's
 // leader. The test prints the results as a table.
 func TestGroupsOfEveryClient(t *testing.T) {
-	inTurn(t, asking)
+	t.Parallel() // without inTurn: it mostly waits for the heartbeats and commit intervals of the clients
 	programs := clients(t)
 	if programs["Java"] != nil {
 		programs["Java-group.protocol=consumer"] = append(kafka(t, "Client"), "consumer")

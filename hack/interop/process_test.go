@@ -65,18 +65,23 @@ type program []string
 
 func quorum() program { return program{quorumBinary} }
 
+// java runs Java with Kafka's jars, and with flags that make it start quickly. The jars come first on the class path,
+// because the class archive of the script run is valid only then.
+func java() program {
+	return slices.Concat(
+		program{"java", "-Xms64m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
+		strings.Fields(os.Getenv("KAFKA_JAVA_FLAGS")),
+		program{"-cp", os.Getenv("KAFKA_LIB") + "/*:" + classes + ":tools"})
+}
+
 // kafka runs a class of Apache Kafka, or our own class that uses it. The test is skipped if Kafka's
 // jars are missing.
 func kafka(t *testing.T, class string) program {
 	t.Helper()
-	lib := os.Getenv("KAFKA_LIB")
-	if lib == "" {
+	if os.Getenv("KAFKA_LIB") == "" {
 		t.Skip("no Apache Kafka: make interop gathers it where there are java and mvn")
 	}
-	return program{
-		"java", "-Xms64m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classes + ":tools:" + lib + "/*", class,
-	}
+	return append(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", class)
 }
 
 // output runs the program, expects it to succeed, and returns its output.

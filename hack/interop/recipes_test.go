@@ -137,15 +137,14 @@ func TestFlagdFollowsGit(t *testing.T) {
 }
 
 func TestKcacheRunsOnItsDefaults(t *testing.T) {
-	lib := os.Getenv("KAFKA_LIB")
-	if lib == "" {
+	if os.Getenv("KAFKA_LIB") == "" {
 		t.Skip("kcache is not here: make interop says why")
 	}
 	inTurn(t, asking)
 	d := startDev(t, "--topic", "_cache")
 	source := writeFile(t, "Recipe.java", "import io.kcache.*; import java.util.Map; import org.apache.kafka.common.serialization.Serdes;",
 		"class Recipe { public static void main(String[] args) throws Exception {", recipe(t, "java"), "} }")
-	program{"env", "BOOTSTRAP=" + d.bootstrap, "java", "-XX:TieredStopAtLevel=1", "-cp", lib + "/*"}.output(t, source)
+	append(program{"env", "BOOTSTRAP=" + d.bootstrap}, java()...).output(t, source)
 	if got := quorum().output(t, "list", "--bootstrap", d.bootstrap); got != "greeting\thello\n" {
 		t.Errorf("quorum list printed %q", got)
 	}

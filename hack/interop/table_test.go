@@ -27,7 +27,7 @@ func TestExamplesOfConditionalWrites(t *testing.T) {
 		file, needs string // needs is empty if the client is missing
 		run         program
 	}{
-		{"Flags.java", lib, program{"java", "-XX:TieredStopAtLevel=1", "-cp", lib + "/*"}},
+		{"Flags.java", lib, java()},
 		{"flags.py", python, program{python}},
 		{"flags.js", os.Getenv("NODE_PATH"), program{"node"}},
 	} {
