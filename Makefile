@@ -126,10 +126,14 @@ test-unit: ## Run all tests but the operator's envtest suite and the real-time t
 	go test -C hack/bench -vet=off -shuffle=on .
 
 .PHONY: test-long
-test-long: ## Run the operator's long specs, and the tests of storage and elections with more seeds
-	@$(MAKE) --no-print-directory test-envtest LABELS=long
+test-long: ## Run the operator's long specs, and test-core
+	@$(MAKE) --no-print-directory test-envtest test-core LABELS=long
+
+.PHONY: test-core
+test-core: ## Run the tests of storage and elections with more seeds, and those of the core with its expensive assertions
 	$(GO_TEST) ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(GO_TEST) ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
+	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
@@ -151,10 +155,9 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS
 # (go.dev/issue/78156). The detector compares the order of goroutines, so it also finds races on one thread.
 ONE_THREAD = -cpu=1 -parallel=2
 .PHONY: race
-race: ## Run the quorum's concurrent tests with the race detector, and the core's with its expensive assertions
+race: ## Run the quorum's concurrent tests with the race detector
 	$(RACE) $(ONE_THREAD) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
 	$(RACE) ./quorum/storage -run '^TestReads(Concurrent|During)'
-	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 SEEDS ?= 2000
 SEED ?=

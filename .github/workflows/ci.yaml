@@ -18,7 +18,7 @@ jobs:
         include:
         - phases: verify lint
         - phases: test flux
-        - phases: test-long
+        - phases: test-long test-core
         - phases: race sim sim-bugs
         - phases: interop browser
           packages: kcat
