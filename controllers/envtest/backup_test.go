@@ -31,7 +31,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		mq := manifest.create(ctx)
 		first := expectCurrent(ctx, mq)
 		expectBackedUp(ctx, mq, status.BackupCurrent)
-		Expect(eventsOf(ctx, mq, "StartedEmpty")).To(HaveLen(1))
+		eventuallyEvents(ctx, mq, "StartedEmpty").Should(HaveLen(1))
 
 		By("deleting the resource and its PVCs while a client appends")
 		writes := startAppender(ctx, mq)
@@ -45,7 +45,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(live.Status.Quorum.Size).To(BeEquivalentTo(3))
 		Expect(live.Status.ClusterID).NotTo(Equal(first.Status.ClusterID))
 		Expect(live.Status.Restore.History).To(HavePrefix(first.Status.ClusterID))
-		Expect(eventsOf(ctx, again, "Restored")).To(HaveLen(1))
+		eventuallyEvents(ctx, again, "Restored").Should(HaveLen(1))
 		appendOne(ctx, again, "after")
 		writes.ForgiveErrors() // appends may fail while the quorum is deleted
 		writes.expectAllKept(ctx, again)

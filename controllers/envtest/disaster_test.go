@@ -52,7 +52,7 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		applyAgain(ctx)
 		message := backedUp(expectBackedUp(ctx, mq, status.BackupAmbiguous)).Message
 		Expect(message).To(ContainSubstring(setLatest))
-		Eventually(func() []string { return eventsOf(ctx, mq, "EarlierBackupFound") }).WithContext(ctx).Should(ConsistOf(message))
+		eventuallyEvents(ctx, mq, "EarlierBackupFound").Should(ConsistOf(message))
 
 		By("running the command that shows what the earlier history holds")
 		_, command, _ := strings.Cut(message, " -- /quorum ")
@@ -78,7 +78,7 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		manifest.Spec.Restore = &v1alpha1.RestoreSpec{From: &from, ValidUntil: new(metav1.NewTime(time.Now().Add(time.Hour)))}
 		applyAgain(ctx)
 		first := expectCurrent(ctx, mq).Status.Restore
-		Expect(eventsOf(ctx, mq, "Restored")).To(ConsistOf(ContainSubstring(setLatest)))
+		eventuallyEvents(ctx, mq, "Restored").Should(ConsistOf(ContainSubstring(setLatest)))
 		appendOne(ctx, mq, "new")
 		expectBackedUp(ctx, mq, status.BackupCurrent)
 
@@ -122,8 +122,7 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		Expect(patchSpec(ctx, mq, `hibernated: true`)).To(Succeed())
 		expectCurrent(ctx, mq)
 		Expect(backedUp(expectBackedUp(ctx, mq, v1alpha1.ReasonBackupIncomplete)).Message).To(ContainSubstring("only on the PVCs"))
-		Eventually(func() []string { return eventsOf(ctx, mq, "BackupFailing") }).WithContext(ctx).
-			Should(ContainElement(ContainSubstring("only on the PVCs")))
+		eventuallyEvents(ctx, mq, "BackupFailing").Should(ContainElement(ContainSubstring("only on the PVCs")))
 
 		By("repairing the store")
 		Expect(os.Remove(dir)).To(Succeed())

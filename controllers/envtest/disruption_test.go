@@ -135,8 +135,8 @@ var _ = Describe("A disrupted quorum", func() {
 		letGo(mq, 0, 1)
 		expectCurrent(ctx, mq)
 		Expect(readAll(ctx, mq, "kept")).To(Equal([]string{"kept"}))
-		Eventually(func() []string { return eventsOf(ctx, mq, "QuorumLost") }).WithContext(ctx).ShouldNot(BeEmpty())
-		Eventually(func() []string { return eventsOf(ctx, mq, "QuorumRestored") }).WithContext(ctx).ShouldNot(BeEmpty())
+		eventuallyEvents(ctx, mq, "QuorumLost").ShouldNot(BeEmpty())
+		eventuallyEvents(ctx, mq, "QuorumRestored").ShouldNot(BeEmpty())
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
@@ -193,7 +193,7 @@ var _ = Describe("A disrupted quorum", func() {
 		}
 		expectUnavailable(ctx, mq, v1alpha1.ReasonMajorityLost)
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
-		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonMajorityLost) }).WithContext(ctx).ShouldNot(BeEmpty())
+		eventuallyEvents(ctx, mq, v1alpha1.ReasonMajorityLost).ShouldNot(BeEmpty())
 
 		By("waiting until the last voter, which may just have been elected, notices that it has no majority")
 		Eventually(func() any { return pollMembers(ctx, mq.Namespace, "q").leader }).WithContext(ctx).Should(BeNil())

@@ -41,8 +41,7 @@ var _ = It("Another StorageClass gives an event, and with storage.migrate all me
 
 	Expect(patchSpec(ctx, mq, `storage: {storageClassName: fast, whenScaled: Delete}`)).To(Succeed())
 	expectCurrent(ctx, mq)
-	Eventually(func() []string { return eventsOf(ctx, mq, "StorageDiffers") }).WithContext(ctx).
-		Should(ConsistOf(ContainSubstring("storage.migrate")))
+	eventuallyEvents(ctx, mq, "StorageDiffers").Should(ConsistOf(ContainSubstring("storage.migrate")))
 	Expect(uidsOf(ctx, mq)).To(Equal(uids))
 
 	Expect(patchSpec(ctx, mq, `storage: {migrate: true}`)).To(Succeed())

@@ -59,8 +59,7 @@ var _ = Describe("Observers", func() {
 			}
 		}
 		Expect(parked).To(HaveLen(2))
-		Eventually(func() []string { return eventsOf(ctx, mq, "MemberRemoved") }).WithContext(ctx).
-			Should(ContainElements("Pod q-1001 was deleted", "Pod q-1002 was deleted"))
+		eventuallyEvents(ctx, mq, "MemberRemoved").Should(ContainElements("Pod q-1001 was deleted", "Pod q-1002 was deleted"))
 		Expect(eventsOf(ctx, mq, "MemberRestarting")).To(BeEmpty())
 
 		By("scaling up again, which reuses the parked PVCs")

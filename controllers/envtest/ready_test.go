@@ -243,7 +243,7 @@ var _ = Describe("Ready", func() {
 
 		Expect(patchSpec(ctx, mq, `security: {users: [{name: ops, role: Read, passwordSecretName: ops}]}`)).To(Succeed())
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidSecret)).To(ContainSubstring("Secret ops"))
-		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonInvalidSecret) }).WithContext(ctx).ShouldNot(BeEmpty())
+		eventuallyEvents(ctx, mq, v1alpha1.ReasonInvalidSecret).ShouldNot(BeEmpty())
 		Expect(c.Create(ctx, &corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "ops"}, StringData: map[string]string{"password": "correct-horse"},
 		})).To(Succeed())

@@ -52,7 +52,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		Expect(healed.Status.Leader.Epoch).To(BeNumerically(">", 1_000_000), "no old voter gets there")
 		appendOne(ctx, mq, "after")
 		Expect(readAll(ctx, mq, "after")).To(Equal([]string{"kept", "kept", "after"}))
-		Expect(eventsOf(ctx, mq, "QuorumRecovered")).To(HaveLen(1))
+		eventuallyEvents(ctx, mq, "QuorumRecovered").Should(HaveLen(1))
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(5*time.Minute))
 

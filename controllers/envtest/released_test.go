@@ -129,7 +129,7 @@ var _ = Describe("The released operator", func() {
 		lost := memberStatusOf(live, (live.Status.Leader.NodeID+1)%3)
 		deleteClaim(ctx, mq.Namespace, lost.Claim)
 		deletePod(ctx, mq, lost.Pod)
-		Eventually(func() []string { return eventsOf(ctx, mq, "VoterReplaced") }).WithContext(ctx).WithTimeout(time.Minute).Should(HaveLen(1))
+		eventuallyEvents(ctx, mq, "VoterReplaced").WithTimeout(time.Minute).Should(HaveLen(1))
 		expectVoters(ctx, mq, 0, 1, 2)
 		op.stop()
 		uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))

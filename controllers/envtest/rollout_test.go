@@ -99,6 +99,11 @@ func eventsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) [
 	return notes
 }
 
+// eventuallyEvents polls eventsOf. The operator writes events in the background, so one may arrive after the status that it explains.
+func eventuallyEvents(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) AsyncAssertion {
+	return Eventually(func() []string { return eventsOf(ctx, mq, reason) }).WithContext(ctx)
+}
+
 var _ = Describe("A rolling upgrade", func() {
 	It("replaces every member with one handoff and one election, and no write is lost", func(ctx SpecContext) {
 		op, mq := newQuorum().observers(2).start(ctx)
@@ -119,10 +124,10 @@ var _ = Describe("A rolling upgrade", func() {
 		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
 
 		By("checking the events")
-		Eventually(func() []string { return eventsOf(ctx, mq, "LeadershipTransferred") }).WithContext(ctx).
+		eventuallyEvents(ctx, mq, "LeadershipTransferred").
 			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s$`)))
-		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(HaveLen(1))
-		Eventually(func() []string { return eventsOf(ctx, mq, "RolloutCompleted") }).WithContext(ctx).Should(HaveLen(1))
+		eventuallyEvents(ctx, mq, "RolloutStarted").Should(HaveLen(1))
+		eventuallyEvents(ctx, mq, "RolloutCompleted").Should(HaveLen(1))
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
@@ -326,7 +331,7 @@ var _ = Describe("A rolling upgrade", func() {
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.PodTemplate = nil })
 		expectSteadyState(ctx, op, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member was restarted")
-		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).NotTo(BeEmpty())
+		eventuallyEvents(ctx, mq, v1alpha1.ReasonInvalidTemplate).ShouldNot(BeEmpty())
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 

@@ -107,7 +107,7 @@ var _ = Describe("The voters", func() {
 		for name, uid := range uids {
 			Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue(name, uid), "%s was restarted", name)
 		}
-		Eventually(func() []string { return eventsOf(ctx, mq, "VoterAdded") }).WithContext(ctx).ShouldNot(BeEmpty())
+		eventuallyEvents(ctx, mq, "VoterAdded").ShouldNot(BeEmpty())
 
 		scaleVoters(ctx, mq, 3)
 		three := expectVoters(ctx, mq, 0, 1, 2)
@@ -187,7 +187,7 @@ var _ = Describe("A voter's disk", func() {
 		healed := expectVoters(ctx, mq, 0, 1, 2)
 		Expect(memberStatusOf(healed, victim).Claim).To(Equal(old.Claim), "the disk that is there is used")
 		Expect(healed.Status.Leader.Epoch).To(Equal(live.Status.Leader.Epoch), "there was no election")
-		Eventually(func() []string { return eventsOf(ctx, mq, "VoterReplaced") }).WithContext(ctx).Should(HaveLen(1))
+		eventuallyEvents(ctx, mq, "VoterReplaced").Should(HaveLen(1))
 		writes.expectAllKept(ctx, mq)
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
