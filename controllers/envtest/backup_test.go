@@ -105,7 +105,9 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(readAll(ctx, mq, "bad")).To(Equal([]string{"good", "bad"}))
 
 		By("never replacing existing data")
-		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Restore.ToTime = new(metav1.Now()) })
+		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) {
+			mq.Spec.Restore.ToTime = new(metav1.NewTime(before.Add(time.Second)))
+		})
 		expectStalled(ctx, clone, v1alpha1.ReasonNotRestored)
 
 		By("removing the backup")
