@@ -243,7 +243,7 @@ var _ = Describe("A disrupted quorum", func() {
 		letGo(mq, 2)
 		expectRolled(ctx, mq, imageB)
 		expectSteadyState(ctx, op, mq)
-	}, SpecTimeout(2*time.Minute))
+	}, SpecTimeout(2*time.Minute), slow)
 })
 
 // expectUnavailable waits until no majority can append, for this reason.

@@ -62,7 +62,7 @@ var _ = Describe("A corrected spec", long, func() {
 		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "q-identity"}})).To(Succeed())
 		expectStalled(ctx, mq, v1alpha1.ReasonClaimsMissing)
 		Consistently(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(BeEmpty())
-	}, SpecTimeout(4*time.Minute))
+	}, SpecTimeout(4*time.Minute), slow)
 
 	It("restores into a larger volume after the first one was too small", func(ctx SpecContext) {
 		ns := newNamespace(ctx)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -79,6 +80,7 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 	users := fmt.Sprintf("%s,admin,1,system:masters\n%s,%s,2\n", token, operatorToken(token), operatorUser)
 	Expect(os.WriteFile(tokens, []byte(users), 0o600)).To(Succeed())
 	server.ControlPlane.GetAPIServer().Configure().Set("token-auth-file", tokens).Set("enable-priority-and-fairness", "false")
+	disableListCostEstimate(server.ControlPlane.GetAPIServer())
 	DeferCleanup(server.Stop) // also if only a part has started
 	admin, err := server.Start()
 	Expect(err).NotTo(HaveOccurred())
@@ -106,6 +108,16 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 	operatorConfig.BearerToken = operatorToken(cfg.BearerToken)
 	startRunner()
 })
+
+// disableListCostEstimate turns off a feature of priority and fairness, if the API server has it. In this setup
+// its lists time out, and the API server waits up to ten seconds for them when it stops.
+func disableListCostEstimate(server *envtest.APIServer) {
+	const gate = "SizeBasedListCostEstimate"
+	help, _ := exec.Command(filepath.Join(os.Getenv("KUBEBUILDER_ASSETS"), "kube-apiserver"), "--help").Output() // Start reports a missing program
+	if strings.Contains(string(help), gate) {
+		server.Configure().Append("feature-gates", gate+"=false")
+	}
+}
 
 // operatorUser is the identity of the operators under test. It has only the permissions of
 // config/rbac, so that a missing one fails a test.

@@ -125,7 +125,7 @@ var _ = Describe("The voters", func() {
 		Expect(parked).To(HaveLen(4), "the claims of those that left stay")
 		Eventually(func() []string { return refreshed(ctx, mq).Status.ParkedClaims }).WithContext(ctx).Should(ConsistOf(parked))
 		expectSteadyState(ctx, op, mq)
-	}, SpecTimeout(6*time.Minute))
+	}, SpecTimeout(6*time.Minute), slow)
 
 	It("are scaled down and up again with storage.whenScaled: Delete", long, func(ctx SpecContext) {
 		b := newQuorum()
