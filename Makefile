@@ -112,10 +112,11 @@ test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
 TEST_TAGS = synctests
+CORES = $$(getconf _NPROCESSORS_ONLN)
 
 # Tests allocate much and keep little, so they collect garbage less often. So do the linker and the programs that tests start.
 # go test runs two more packages at once than there are cores, because several mostly wait. make lint runs vet.
-GO_TEST = GOGC=400 go test -vet=off -p=$$(getconf _NPROCESSORS_ONLN | awk '{print $$1 + 2}') -shuffle=on
+GO_TEST = GOGC=400 go test -vet=off -p=$$(($(CORES) + 2)) -shuffle=on
 # go test starts packages in the order of its arguments. A slow package that started last would run alone.
 SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
 	./quorum/sim ./quorum/storage
@@ -153,7 +154,8 @@ RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS),invariants -short -timeout=20m
 # Go 1.26 runs all timers of a synctest bubble with one race detector context, and crashes if two threads do that at once
 # (go.dev/issue/78156). The detector compares the order of goroutines, so it also finds races on one thread.
-ONE_THREAD = -cpu=1 -parallel=2
+# The server's tests take as long as all others together, so they need a core of their own: one package runs on each core.
+ONE_THREAD = -cpu=1 -parallel=2 -p=$(CORES)
 .PHONY: race
 race: ## Run the quorum's concurrent tests with the race detector
 	$(RACE) $(ONE_THREAD) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
