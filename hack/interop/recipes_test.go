@@ -182,6 +182,12 @@ func TestKilledSyncNeverShowsHalfATransaction(t *testing.T) {
 				time.Sleep(2 * time.Millisecond)
 			}
 		})
+		eventually(t, time.Minute, func() string { // before it, sync would correctly show no files
+			if _, stderr, err := quorum().run(t, "get", prefix+"last", "--bootstrap", d.bootstrap); err != nil {
+				return "the first transaction: " + stderr
+			}
+			return ""
+		})
 		seen := map[string]bool{}
 		running.Go(func() {
 			for ; !stop.Load(); time.Sleep(time.Millisecond) {
