@@ -65,13 +65,14 @@ type program []string
 
 func quorum() program { return program{quorumBinary} }
 
-// java runs Java with Kafka's jars, and with flags that make it start quickly. The jars come first on the class path,
-// because the class archive of the script run is valid only then.
-func java() program {
+// java runs Java with Kafka's jars and further class path entries, and with flags that make it start quickly. The jars come
+// first, because Java otherwise ignores the class archive that make interop builds.
+func java(classPath ...string) program {
+	jars := []string{os.Getenv("KAFKA_LIB") + "/*"}
 	return slices.Concat(
 		program{"java", "-Xms64m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
 		strings.Fields(os.Getenv("KAFKA_JAVA_FLAGS")),
-		program{"-cp", os.Getenv("KAFKA_LIB") + "/*:" + classes + ":tools"})
+		program{"-cp", strings.Join(append(jars, classPath...), ":")})
 }
 
 // kafka runs a class of Apache Kafka, or our own class that uses it. The test is skipped if Kafka's
@@ -81,7 +82,7 @@ func kafka(t *testing.T, class string) program {
 	if os.Getenv("KAFKA_LIB") == "" {
 		t.Skip("no Apache Kafka: make interop gathers it where there are java and mvn")
 	}
-	return append(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", class)
+	return append(java(classes, "tools"), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", class)
 }
 
 // output runs the program, expects it to succeed, and returns its output.
