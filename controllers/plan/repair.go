@@ -61,7 +61,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
-		case !p.Running && p.stuck() && o.outdated(p) && mayReplaceBroken(o, m):
+		case !p.Running && p.stuck() && !o.starting(p) && o.outdated(p) && mayReplaceBroken(o, m):
 			acts := check(o, m)
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.Token, p.Problem)), acts...)
@@ -78,6 +78,12 @@ func voterTerminating(o Observation) bool {
 // stuck reports whether the Pod has never run or the kubelet is backing off. A container that has just
 // exited is not stuck yet.
 func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected || p.Problem != "" }
+
+// starting reports whether the Pod is new and has no problem. The kubelet reports a started container
+// with a delay, so the member may already run, and even lead.
+func (o Observation) starting(p *Pod) bool {
+	return p.Phase == corev1.PodPending && p.Problem == "" && o.Now.Sub(p.Created) < problemGrace
+}
 
 // mayReplaceBroken reports whether the wanted revision is stored and has not already broken another
 // member. A corrected spec is a new revision, which has broken no member yet.

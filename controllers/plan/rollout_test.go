@@ -211,7 +211,18 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), unready(0), noView), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
-		"not before: the corrected spec may be as bad as the last": {
+		"a Pod that is still starting is left alone: its status lags, and its member may already lead": {
+			o: quiet(upgrade(0), waiting("", 1, 2), created(now.Add(-time.Second), 1, 2), unready(0), noView), reason: v1alpha1.ReasonNoLeader,
+		},
+		"unless it reports a problem": {
+			o:      quiet(upgrade(0), waiting("", 1), waiting("ErrImagePull", 2), created(now.Add(-time.Second), 1, 2), unready(0), noView),
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
+		},
+		"or has not started within a minute": {
+			o:      quiet(upgrade(0), waiting("", 1, 2), created(now.Add(-time.Minute), 1, 2), unready(0), noView),
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1", "u-1", 1}},
+		},
+		"not before the last one runs: the corrected spec may be as bad as the last": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), created(now.Add(-time.Second), 0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
 		"a spec that broke one member is not applied to a second, unhealthy one": {
