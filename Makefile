@@ -132,9 +132,9 @@ test-long: ## Run the operator's long specs, and test-core
 
 .PHONY: test-core
 test-core: ## Run the tests of storage and elections with more seeds, and those of the core with its expensive assertions
-	$(GO_TEST) ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
-	$(GO_TEST) ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
-	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
+	$(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
+	$(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
+	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
