@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -112,7 +111,7 @@ func (h *history) check(w *world) {
 		key := "k" + string(rune('0'+i))
 		operations := byKey[key]
 		slices.SortStableFunc(operations, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
-		switch porcupine.CheckOperationsTimeout(register, operations, 3*time.Second) {
+		switch checkLinearizable(register, operations, maxCheckSteps) {
 		case porcupine.Illegal:
 			w.violate("Linearizable", "no order of the %d puts and gets of key %s explains what the clients saw", len(operations), key)
 		case porcupine.Unknown:

@@ -223,7 +223,7 @@ func (h *history) checkUpdates(w *world) {
 			})
 		}
 	}
-	switch porcupine.CheckOperationsTimeout(accountsModel, operations, 3*time.Second) {
+	switch checkLinearizable(accountsModel, operations, maxCheckSteps) {
 	case porcupine.Illegal:
 		w.violate("Linearizable", "no order of the %d committed updates explains what they have read", len(operations))
 	case porcupine.Unknown:
