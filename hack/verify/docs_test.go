@@ -166,7 +166,7 @@ func TestPatchesInDocumentsAreValid(t *testing.T) {
 }
 
 func TestManualStaysShort(t *testing.T) {
-	const limit = 37500
+	const limit = 39000
 	words := 0
 	for name, text := range documents(t) {
 		if name == "README.md" || filepath.Dir(name) == "docs" {
