@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -11,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/promtext"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -149,33 +150,19 @@ func (h *health) status() status.Backup {
 
 // serve answers HTTP requests until ctx ends.
 func (h *health) serve(ctx context.Context, listener net.Listener) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /metrics", h.serveMetrics)
-	mux.HandleFunc("GET "+status.BackupPath, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(h.status()) // fails only if the client is gone
+	healthport.Serve(ctx, listener, h.log, healthport.Endpoints{
+		Metrics: h.writeMetrics, StatusPath: status.BackupPath, Status: func(*http.Request) any { return h.status() },
 	})
-	s := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: time.Minute}
-	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-	if err := s.Serve(listener); ctx.Err() == nil {
-		h.log.Error("Stopped serving the backup's status", "err", err)
-	}
 }
 
-func (h *health) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+func (h *health) writeMetrics(w *promtext.Writer) {
 	h.mu.Lock()
 	s, counts := h.state, h.counts
 	h.mu.Unlock()
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	gauge := func(name, help string, value int64) {
-		fmt.Fprintf(w, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s %[3]d\n", name, help, max(value, 0))
-	}
-	gauge("quorum_backup_offset", "All records before this offset are stored.", s.Offset)
-	gauge("quorum_backup_mark_time_seconds", "The newest time that can be restored; 0 if there is none.", s.Time.Unix())
-	gauge("quorum_backup_verified_time_seconds", "When the last check passed; 0 if none has.", s.VerifiedTime.Unix())
-	fmt.Fprint(w, "# HELP quorum_backup_errors_total Failed operations.\n# TYPE quorum_backup_errors_total counter\n")
+	w.Gauge("quorum_backup_offset", "All records before this offset are stored.", float64(max(s.Offset, 0)))
+	w.Gauge("quorum_backup_mark_time_seconds", "The newest time that can be restored; 0 if there is none.", float64(max(s.Time.Unix(), 0)))
+	w.Gauge("quorum_backup_verified_time_seconds", "When the last check passed; 0 if none has.", float64(max(s.VerifiedTime.Unix(), 0)))
 	for i, p := range problems {
-		fmt.Fprintf(w, "quorum_backup_errors_total{operation=%q} %d\n", p.operation, counts[i])
+		w.Counter("quorum_backup_errors_total", "Failed operations.", uint64(counts[i]), "operation", p.operation)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/promtext"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
@@ -86,13 +87,12 @@ func (m *Metrics) Observe(before, after *published.View) {
 // names that common exporters give to the MBean kafka.server:type=raft-metrics. All others start with
 // quorum_.
 func (s *Handlers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	e := &exposition{w: w}
+	e := promtext.Respond(w)
 	ready, _ := s.Ready()
-	e.gauge("quorum_ready", "1 if /readyz reports that the member is ready.", flag(ready))
-	e.gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", version.Number)
-	e.gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.Started).Seconds())
-	e.gauge("go_goroutines", "Goroutines that exist.", float64(runtime.NumGoroutine()))
+	e.Gauge("quorum_ready", "1 if /readyz reports that the member is ready.", promtext.Bool(ready))
+	e.Gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", version.Number)
+	e.Gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.Started).Seconds())
+	e.Gauge("go_goroutines", "Goroutines that exist.", float64(runtime.NumGoroutine()))
 	if v := s.View(); v != nil {
 		s.Metrics.exposeKafka(e, v)
 		s.exposeOwn(e, v)
@@ -100,34 +100,34 @@ func (s *Handlers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 }
 
 // exposeKafka writes the raft-metrics of Kafka.
-func (m *Metrics) exposeKafka(e *exposition, v *published.View) {
+func (m *Metrics) exposeKafka(e *promtext.Writer, v *published.View) {
 	const p = "kafka_server_raft_metrics_"
-	e.gauge(p+"current_state", "1 for the state the member is in: leader, candidate, prospective, prospective-voted, unattached, "+
+	e.Gauge(p+"current_state", "1 for the state the member is in: leader, candidate, prospective, prospective-voted, unattached, "+
 		"unattached-voted, follower or observer.", 1, "state", kafkaState(v))
-	e.gauge(p+"current_leader", "Id of the leader, -1 if not known.", float64(v.Leader))
+	e.Gauge(p+"current_leader", "Id of the leader, -1 if not known.", float64(v.Leader))
 	vote, directory := v.Election.Voted.ID, v.Election.Voted.DirectoryID
 	if v.Role == raft.Leader || v.Role == raft.Candidate {
 		vote, directory = v.Self.ID, v.Self.DirectoryID
 	}
-	e.gauge(p+"current_vote", "Id of the voted candidate, -1 if none.", float64(vote), "directory_id", directory.String())
-	e.gauge(p+"current_epoch", "Epoch.", float64(v.Election.Epoch))
-	e.gauge(p+"high_watermark", "Offset below which everything is committed, -1 if not known.", float64(v.Status.HighWatermark))
-	e.gauge(p+"log_end_offset", "Offset after the last record of this member's log.", float64(v.LogEnd.Offset))
-	e.gauge(p+"log_end_epoch", "Epoch of the last record of this member's log.", float64(v.LogEnd.Epoch))
-	e.gauge(p+"number_unknown_voter_connections", "Always 0, as in Kafka.", 0)
-	e.gauge(p+"number_of_voters", "Size of the newest voter set in this member's log.", float64(len(v.Voters)))
+	e.Gauge(p+"current_vote", "Id of the voted candidate, -1 if none.", float64(vote), "directory_id", directory.String())
+	e.Gauge(p+"current_epoch", "Epoch.", float64(v.Election.Epoch))
+	e.Gauge(p+"high_watermark", "Offset below which everything is committed, -1 if not known.", float64(v.Status.HighWatermark))
+	e.Gauge(p+"log_end_offset", "Offset after the last record of this member's log.", float64(v.LogEnd.Offset))
+	e.Gauge(p+"log_end_epoch", "Epoch of the last record of this member's log.", float64(v.LogEnd.Epoch))
+	e.Gauge(p+"number_unknown_voter_connections", "Always 0, as in Kafka.", 0)
+	e.Gauge(p+"number_of_voters", "Size of the newest voter set in this member's log.", float64(len(v.Voters)))
 	if v.Role == raft.Leader {
-		e.gauge(p+"number_of_observers", "Observers that fetched recently; on the leader only.", float64(observers(v)))
-		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.",
-			flag(v.VotersOffset >= v.Status.HighWatermark))
+		e.Gauge(p+"number_of_observers", "Observers that fetched recently; on the leader only.", float64(observers(v)))
+		e.Gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.",
+			promtext.Bool(v.VotersOffset >= v.Status.HighWatermark))
 	}
-	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.CommitLatency.avg())
-	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.CommitLatency.max())
-	e.gauge(p+"election_latency_avg", "Milliseconds of elections, mean of 30 to 60 s.", m.election.avg())
-	e.gauge(p+"election_latency_max", "Milliseconds of elections, maximum of 30 to 60 s.", m.election.max())
-	e.gauge(p+"fetch_records_rate", "Records per second appended as a follower.", m.fetched.rate())
-	e.gauge(p+"append_records_rate", "Records per second appended as leader.", m.appended.rate())
-	e.gauge(p+"poll_idle_ratio_avg", "Share of the last 30 to 60 s that the loop waited for something to do.", m.Idle.share())
+	e.Gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.CommitLatency.avg())
+	e.Gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.CommitLatency.max())
+	e.Gauge(p+"election_latency_avg", "Milliseconds of elections, mean of 30 to 60 s.", m.election.avg())
+	e.Gauge(p+"election_latency_max", "Milliseconds of elections, maximum of 30 to 60 s.", m.election.max())
+	e.Gauge(p+"fetch_records_rate", "Records per second appended as a follower.", m.fetched.rate())
+	e.Gauge(p+"append_records_rate", "Records per second appended as leader.", m.appended.rate())
+	e.Gauge(p+"poll_idle_ratio_avg", "Share of the last 30 to 60 s that the loop waited for something to do.", m.Idle.share())
 }
 
 // kafkaState is the state's name in Kafka's metric. A resigned leader shows as unattached there.
@@ -164,97 +164,90 @@ func observers(v *published.View) int {
 }
 
 // exposeOwn writes the metrics that Kafka does not have.
-func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
+func (s *Handlers) exposeOwn(e *promtext.Writer, v *published.View) {
 	m := s.Metrics
-	e.progress("quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v,
+	exposeProgress(e, "quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v,
 		func(p raft.ReplicaProgress) (float64, bool) {
 			return float64(max(v.LogEnd.Offset-p.LogEnd, 0)), p.LogEnd >= 0
 		})
-	e.progress("quorum_replica_last_fetch_seconds", "Age of a replica's last Fetch; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
+	exposeProgress(e, "quorum_replica_last_fetch_seconds", "Age of a replica's last Fetch; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
 		return time.Duration(s.Now() - p.LastFetch).Seconds(), p.LastFetch >= 0
 	})
-	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
-	e.gauge("quorum_kraft_version", "kraft.version of the newest record in this member's log.", float64(v.KRaftVersion))
-	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.",
-		flag(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
+	e.Gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
+	e.Gauge("quorum_kraft_version", "kraft.version of the newest record in this member's log.", float64(v.KRaftVersion))
+	e.Gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.",
+		promtext.Bool(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
 	if v.Role == raft.Leader {
-		e.gauge("quorum_voter_change_pending", "1 while a change of the voter set is being carried out; on the leader only.", flag(v.VoterChange != nil))
+		e.Gauge("quorum_voter_change_pending", "1 while a change of the voter set is being carried out; on the leader only.", promtext.Bool(v.VoterChange != nil))
 	}
-	e.gauge("quorum_flushed_offset", "Offset below which this member's log is on disk.", float64(v.FlushedEnd))
-	e.gauge("quorum_log_start_offset", "First offset of this member's log.", float64(v.LogStart))
-	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.TopicEnd))
-	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
-	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.Counts.Reads))
+	e.Gauge("quorum_flushed_offset", "Offset below which this member's log is on disk.", float64(v.FlushedEnd))
+	e.Gauge("quorum_log_start_offset", "First offset of this member's log.", float64(v.LogStart))
+	e.Gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.TopicEnd))
+	e.Gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
+	e.Gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.Counts.Reads))
 	readers, limit := s.Readers()
-	e.gauge("quorum_readers", "Consumers that read at this member.", float64(readers))
-	e.gauge("quorum_readers_max", "Consumers that may read at this member: three quarters of max.connections.", float64(limit))
-	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.Counts.Proposals))
-	e.gauge("quorum_producers", "Idempotent producers that are remembered.", float64(v.Counts.Producers))
+	e.Gauge("quorum_readers", "Consumers that read at this member.", float64(readers))
+	e.Gauge("quorum_readers_max", "Consumers that may read at this member: three quarters of max.connections.", float64(limit))
+	e.Gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.Counts.Proposals))
+	e.Gauge("quorum_producers", "Idempotent producers that are remembered.", float64(v.Counts.Producers))
 	if v.Groups.Coordinates {
-		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.Groups.Groups))
-		e.gauge("quorum_groups_usage_ratio", "Used share of the limits on consumer groups (count or size); on the leader only.", v.Groups.Usage)
-		e.counter("quorum_evicted_groups_total", "Idle groups deleted in this epoch to admit new ones; on the leader only.", uint64(v.Groups.Evicted))
+		e.Gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.Groups.Groups))
+		e.Gauge("quorum_groups_usage_ratio", "Used share of the limits on consumer groups (count or size); on the leader only.", v.Groups.Usage)
+		e.Counter("quorum_evicted_groups_total", "Idle groups deleted in this epoch to admit new ones; on the leader only.", uint64(v.Groups.Evicted))
 	}
-	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
-	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, "+
-		"until the leader has appended them again.", flag(v.Groups.Complete))
-	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.Queued()))
+	e.Gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
+	e.Gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, "+
+		"until the leader has appended them again.", promtext.Bool(v.Groups.Complete))
+	e.Gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.Queued()))
 	d := s.Disk()
-	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
-	e.gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", flag(d.BelowReserve))
-	e.gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", flag(d.Full))
-	e.gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
-	e.gauge("quorum_data_bytes", "Size of the newest snapshot plus the log after it.", float64(d.DataBytes))
+	e.Gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
+	e.Gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", promtext.Bool(d.BelowReserve))
+	e.Gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", promtext.Bool(d.Full))
+	e.Gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
+	e.Gauge("quorum_data_bytes", "Size of the newest snapshot plus the log after it.", float64(d.DataBytes))
 	if d.DataLimitBytes > 0 {
-		e.gauge("quorum_data_limit_bytes", "Value of quorum_data_bytes above which this member, as the leader, accepts only tombstones.",
+		e.Gauge("quorum_data_limit_bytes", "Value of quorum_data_bytes above which this member, as the leader, accepts only tombstones.",
 			float64(d.DataLimitBytes))
 	}
-	e.gauge("quorum_scrub_age_seconds", "Time since all files were last checked, by the scrub or at startup.", time.Since(d.ScrubbedAt).Seconds())
+	e.Gauge("quorum_scrub_age_seconds", "Time since all files were last checked, by the scrub or at startup.", time.Since(d.ScrubbedAt).Seconds())
 	if c := d.Corruption; c != nil {
-		e.gauge("quorum_corruption_age_seconds", "Time since this process last found corruption in its files; absent if it has found none.",
+		e.Gauge("quorum_corruption_age_seconds", "Time since this process last found corruption in its files; absent if it has found none.",
 			time.Since(c.At).Seconds())
 	}
 	m.exposeSnapshots(e, v)
 
-	e.counter("quorum_elections_total", "Elections that this member started, by cause.", v.Elections.Timer, "cause", "timer")
-	e.counter("quorum_elections_total", "", v.Elections.Resign, "cause", "resign")
-	e.counter("quorum_elections_total", "", v.Elections.FastFailover, "cause", "fast-failover")
-	e.counter("quorum_handoffs_total", "Handoffs that this member made as the old leader.", m.handoffs.Load())
+	e.Counter("quorum_elections_total", "Elections that this member started, by cause.", v.Elections.Timer, "cause", "timer")
+	e.Counter("quorum_elections_total", "", v.Elections.Resign, "cause", "resign")
+	e.Counter("quorum_elections_total", "", v.Elections.FastFailover, "cause", "fast-failover")
+	e.Counter("quorum_handoffs_total", "Handoffs that this member made as the old leader.", m.handoffs.Load())
 	if h := v.Handoff; h.WriteGap > 0 {
-		e.gauge("quorum_handoff_write_gap_seconds", "How long no append could commit in the newest handoff.", h.WriteGap.Seconds(), "measured_by", h.MeasuredBy)
+		e.Gauge("quorum_handoff_write_gap_seconds", "How long no append could commit in the newest handoff.", h.WriteGap.Seconds(), "measured_by", h.MeasuredBy)
 	}
-	e.counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, because of CPU starvation or a slow disk.", m.LateTicks.Load())
-	e.counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.DroppedBatches.Load())
-	e.counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.RejectedBatches.Load())
-	e.counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.RefusedConnections.Load())
-	e.counter("quorum_reader_redirects_total", "Consumers that were sent to another member.", m.ReaderRedirects.Load())
-	e.counter("quorum_refused_readers_total", "Fetches that were refused because quorum_readers_max was reached.", m.RefusedReaders.Load())
-	e.counter("quorum_refused_groups_total", "Requests that were refused because of the limits on consumer groups.", m.RefusedGroups.Load())
-	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
-	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
-	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())
-	e.counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, "+
+	e.Counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, because of CPU starvation or a slow disk.", m.LateTicks.Load())
+	e.Counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.DroppedBatches.Load())
+	e.Counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.RejectedBatches.Load())
+	e.Counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.RefusedConnections.Load())
+	e.Counter("quorum_reader_redirects_total", "Consumers that were sent to another member.", m.ReaderRedirects.Load())
+	e.Counter("quorum_refused_readers_total", "Fetches that were refused because quorum_readers_max was reached.", m.RefusedReaders.Load())
+	e.Counter("quorum_refused_groups_total", "Requests that were refused because of the limits on consumer groups.", m.RefusedGroups.Load())
+	e.Counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
+	e.Counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
+	e.Counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())
+	e.Counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, "+
 		"and a former leader counts itself.", m.Rollbacks.Load())
 	m.Requests.expose(e, "quorum_requests_total", "Requests received, by listener and kind.", "listener")
 	m.ClientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
-	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.Fsync)
-	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its response.", &m.Append)
+	m.Fsync.expose(e, "quorum_fsync_seconds", "One fsync of the log.")
+	m.Append.expose(e, "quorum_append_seconds", "A client's append, from its arrival to its response.")
 }
 
-// progress writes one sample for each replica but the leader itself, if its value is known.
-func (e *exposition) progress(name, help string, v *published.View, value func(raft.ReplicaProgress) (float64, bool)) {
+// exposeProgress writes one sample for each replica but the leader itself, if its value is known.
+func exposeProgress(e *promtext.Writer, name, help string, v *published.View, value func(raft.ReplicaProgress) (float64, bool)) {
 	for _, p := range v.Progress {
 		if n, known := value(p); known && p.Key != v.Self {
-			e.gauge(name, help, n, "replica", fmt.Sprint(p.Key.ID), "voter", fmt.Sprint(v.Voters.Contains(p.Key)))
+			e.Gauge(name, help, n, "replica", fmt.Sprint(p.Key.ID), "voter", fmt.Sprint(v.Voters.Contains(p.Key)))
 		}
 	}
-}
-
-func flag(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // seconds converts milliseconds to seconds, keeping -1 (never).
@@ -285,13 +278,13 @@ func (c *RequestCounts) Count(label string, key int16) {
 	c.n[requestKind{label, key}]++
 }
 
-func (c *RequestCounts) expose(e *exposition, name, help, label string) {
+func (c *RequestCounts) expose(e *promtext.Writer, name, help, label string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kinds := slices.SortedFunc(maps.Keys(c.n), func(a, b requestKind) int {
 		return cmp.Or(cmp.Compare(a.label, b.label), cmp.Compare(a.key, b.key))
 	})
 	for _, k := range kinds {
-		e.counter(name, help, c.n[k], label, k.label, "request", wire.KeyName(k.key))
+		e.Counter(name, help, c.n[k], label, k.label, "request", wire.KeyName(k.key))
 	}
 }

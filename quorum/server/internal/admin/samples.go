@@ -1,85 +1,13 @@
 package admin
 
 import (
-	"fmt"
-	"io"
 	"math"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/promtext"
 )
-
-// exposition writes the Prometheus text format. It replaces a client library that would add eight
-// modules to the binary.
-type exposition struct {
-	w    io.Writer
-	last string // name of the last metric written, so that its HELP and TYPE lines appear only once
-}
-
-func (e *exposition) head(name, kind, help string) {
-	if name != e.last {
-		fmt.Fprintf(e.w, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
-		e.last = name
-	}
-}
-
-// gauge writes one sample. labels alternates between names and values.
-func (e *exposition) gauge(name, help string, value float64, labels ...string) {
-	e.head(name, "gauge", help)
-	e.sample(name, value, labels)
-}
-
-func (e *exposition) counter(name, help string, value uint64, labels ...string) {
-	e.head(name, "counter", help)
-	e.sample(name, float64(value), labels)
-}
-
-func (e *exposition) sample(name string, value float64, labels []string) {
-	var b strings.Builder
-	b.WriteString(name)
-	for i := 0; i < len(labels); i += 2 {
-		if i == 0 {
-			b.WriteByte('{')
-		} else {
-			b.WriteByte(',')
-		}
-		b.WriteString(labels[i])
-		b.WriteString(`="`)
-		b.WriteString(escaper.Replace(labels[i+1]))
-		b.WriteByte('"')
-	}
-	if len(labels) > 0 {
-		b.WriteByte('}')
-	}
-	fmt.Fprintf(e.w, "%s %s\n", b.String(), number(value))
-}
-
-// number formats a value. Integers such as offsets and epochs are written without an exponent (not
-// 1e+06) as long as a float64 represents them exactly.
-func number(value float64) string {
-	format := byte('g')
-	if value == math.Trunc(value) && math.Abs(value) <= 1<<53 {
-		format = 'f'
-	}
-	return strconv.FormatFloat(value, format, -1, 64)
-}
-
-var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-
-func (e *exposition) histogram(name, help string, h *histogram) {
-	e.head(name, "histogram", help)
-	cumulative := uint64(0)
-	for i, bound := range bounds {
-		cumulative += h.counts[i].Load()
-		e.sample(name+"_bucket", float64(cumulative), []string{"le", number(bound.Seconds())})
-	}
-	cumulative += h.counts[len(bounds)].Load()
-	e.sample(name+"_bucket", float64(cumulative), []string{"le", "+Inf"})
-	e.sample(name+"_sum", time.Duration(h.sum.Load()).Seconds(), nil)
-	e.sample(name+"_count", float64(cumulative), nil)
-}
 
 // bounds are the buckets of all histograms. They span an fsync on a fast disk to a stall on a slow
 // one.
@@ -104,6 +32,14 @@ func (h *histogram) Observe(d time.Duration) {
 	}
 	h.counts[i].Add(1)
 	h.sum.Add(int64(d))
+}
+
+func (h *histogram) expose(e *promtext.Writer, name, help string) {
+	counts := make([]uint64, len(h.counts))
+	for i := range counts {
+		counts[i] = h.counts[i].Load()
+	}
+	e.Histogram(name, help, bounds[:], counts, time.Duration(h.sum.Load()))
 }
 
 // sampled aggregates values the way Kafka's metrics do: over two 30 s windows, the last complete one

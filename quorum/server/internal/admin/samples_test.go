@@ -2,38 +2,10 @@ package admin
 
 import (
 	"math"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 )
-
-// OB-06: an integer is written without an exponent, as long as a float64 represents it exactly.
-func TestIntegersHaveNoExponent(t *testing.T) {
-	for _, c := range []struct {
-		value float64
-		want  string
-	}{
-		{0, "0"},
-		{-1, "-1"},
-		{1_000_000, "1000000"},
-		{123_456_789_012, "123456789012"},
-		{1<<53 - 1, "9007199254740991"},
-		{1 << 53, "9007199254740992"},
-		{-1 << 53, "-9007199254740992"},
-		{0.25, "0.25"},
-		{1_234_567.5, "1.2345675e+06"},
-		{math.NaN(), "NaN"},
-		{math.Inf(1), "+Inf"},
-	} {
-		var b strings.Builder
-		e := exposition{w: &b}
-		e.gauge("offset", "An offset.", c.value, "replica", "1")
-		if want := "# HELP offset An offset.\n# TYPE offset gauge\noffset{replica=\"1\"} " + c.want + "\n"; b.String() != want {
-			t.Errorf("got %q, want %q", b.String(), want)
-		}
-	}
-}
 
 // OB-06: the idle ratio is weighted by time. The plain mean of these samples would be 1/1002, because
 // the loop waited in only one of them.
