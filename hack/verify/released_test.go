@@ -7,50 +7,70 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"maps"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/released"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-var release = flag.Bool("release", false, "add what is new to testdata/released.txt")
+var update = flag.Bool("update", false, "add new names to testdata/released.txt")
 
 // stable are the packages that others may rely on.
 var stable = []string{"api/v1alpha1", "controllers/quorumtest", "quorum/client", "quorum/raft", "quorum/status"}
 
-// The exported names of the public packages and the fields of the resources must stay as they were in
-// every release. At each release, the flag -release adds the new ones to the list. None is ever
-// removed.
+// The names of the public packages, the fields of the resources, and the programs' configuration keys, routes, metrics and JSON keys
+// are all recorded, and none is ever removed. The package of each program checks its commands and flags.
 func TestReleasedNamesStay(t *testing.T) {
-	const promises = "testdata/released.txt"
-	now := map[string]bool{}
+	var names []string
+	add := func(kind string, lines []string) {
+		for _, line := range lines {
+			names = append(names, kind+": "+line)
+		}
+	}
 	for _, dir := range stable {
-		for _, line := range exported(t, dir) {
-			now[dir+": "+line] = true
-		}
+		add(dir, exported(t, dir))
 	}
-	for _, line := range fields(t, "config/crd/bases/kraft-operator.io_metadataquorums.yaml") {
-		now["MetadataQuorum: "+line] = true
+	add("MetadataQuorum", fields(t, "config/crd/bases/kraft-operator.io_metadataquorums.yaml"))
+	add("QuorumRecovery", fields(t, "config/crd/bases/kraft-operator.io_quorumrecoveries.yaml"))
+	for _, key := range config.Keys() {
+		add("configuration", []string{key.Name})
 	}
-	raw, err := os.ReadFile(promises)
-	if err != nil && !*release {
-		t.Fatal(err)
+	add("metric", inSource(t, `"((?:quorum|kraft_operator)_[a-z0-9_]+)"`, "quorum", "controllers"))
+	add("JSON key", inSource(t, `json:"(\w+)`, "quorum/cli", "quorum/internal/inspect", "controllers/kubectl-quorum"))
+	for _, row := range regexp.MustCompile("(?m)^\\| `([A-Z]+ /[^`]*)` ").FindAllStringSubmatch(documents(t)[filepath.Join("docs", "http.md")], -1) {
+		add("route", row[1:]) // TestRoutesAreDocumented compares that page with the source
 	}
-	for line := range strings.Lines(string(raw)) {
-		if line = strings.TrimSuffix(line, "\n"); !now[line] {
-			t.Errorf("gone, or something else now, though released: %s", line)
-		}
-		now[line] = true
-	}
-	if *release {
-		if err := os.WriteFile(promises, []byte(strings.Join(slices.Sorted(maps.Keys(now)), "\n")+"\n"), 0o644); err != nil {
+	released.Check(t, "testdata/released.txt", names, *update)
+}
+
+// inSource lists the first group of each match of a pattern in the Go files below the directories, without tests. A running
+// program would show only the metrics and JSON keys of its current state.
+func inSource(t *testing.T, pattern string, dirs ...string) (names []string) {
+	t.Helper()
+	re := regexp.MustCompile(pattern)
+	for _, dir := range dirs {
+		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			source, err := os.ReadFile(path)
+			for _, m := range re.FindAllSubmatch(source, -1) {
+				names = append(names, string(m[1]))
+			}
+			return err
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
+	return names
 }
 
 // exported lists what a package offers: a line for each function, constant, variable and type, and for each field and method.

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/cli.md")
+var update = flag.Bool("update", false, "rewrite docs/cli.md, and add new names to testdata/commands.txt")
 
 // TestReference checks that docs/cli.md matches the commands.
 func TestReference(t *testing.T) {

@@ -23,9 +23,9 @@ import (
 
 var writeReleased = flag.String("write-released", "", "the `quorum` program of a release, which writes testdata/released/NAME; NAME is its file's name")
 
-// released has a directory for each release, whose data must remain readable. In it, data is a
+// releasedData has a directory for each release, whose data must remain readable. In it, data is a
 // member's directory after a kill, and newest.json has the newest record of each key.
-const released = "testdata/released"
+const releasedData = "testdata/released"
 
 // The data of every release but the first has one consumer group. Snapshots were made after its last commit.
 const (
@@ -42,13 +42,13 @@ type kept struct {
 
 // The current release finds every key unchanged, continues the log, and leaves a valid directory.
 func TestReleasedDataOpensIntact(t *testing.T) {
-	releases, err := os.ReadDir(released)
+	releases, err := os.ReadDir(releasedData)
 	if err != nil || len(releases) == 0 {
 		t.Fatalf("%d releases, %v", len(releases), err)
 	}
 	for _, release := range releases {
 		t.Run(release.Name(), func(t *testing.T) {
-			raw, err := os.ReadFile(filepath.Join(released, release.Name(), "newest.json"))
+			raw, err := os.ReadFile(filepath.Join(releasedData, release.Name(), "newest.json"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,7 +57,7 @@ func TestReleasedDataOpensIntact(t *testing.T) {
 				t.Fatalf("%d keys, %v", len(want), err)
 			}
 			c := newContainer(t, func(values map[string]string) { values["offsets.retention.minutes"] = "2147483647" })
-			if err := errors.Join(os.RemoveAll(c.data), os.CopyFS(c.data, os.DirFS(filepath.Join(released, release.Name(), "data")))); err != nil {
+			if err := errors.Join(os.RemoveAll(c.data), os.CopyFS(c.data, os.DirFS(filepath.Join(releasedData, release.Name(), "data")))); err != nil {
 				t.Fatal(err)
 			}
 			for round := range 2 { // the second round also reads what this version has written
@@ -177,7 +177,7 @@ func TestWriteReleasedData(t *testing.T) {
 		}
 		_ = member.Wait()
 	}
-	to := filepath.Join(released, filepath.Base(*writeReleased))
+	to := filepath.Join(releasedData, filepath.Base(*writeReleased))
 	raw, err := json.MarshalIndent(newest, "", "\t")
 	if err := errors.Join(err, os.RemoveAll(to), os.MkdirAll(to, 0o755), os.CopyFS(filepath.Join(to, "data"), os.DirFS(c.data)),
 		os.Remove(filepath.Join(to, "data", ".lock")), os.WriteFile(filepath.Join(to, "newest.json"), append(raw, '\n'), 0o644)); err != nil {

@@ -3,28 +3,21 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"io"
-	"maps"
 	"net/http"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spf13/pflag"
-
-	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/internal/testing/released"
 )
 
-// surface lists the public interface of all releases so far: commands, flags, JSON keys, routes and
-// metrics. The flag -release adds lines at each release. None is ever removed.
-const surface = "testdata/surface.txt"
+// Every command and flag is recorded, and none is ever removed.
+func TestReleasedCommandsStay(t *testing.T) {
+	released.CheckCommands(t, "testdata/commands.txt", newRoot(&Env{}), *update)
+}
 
-var release = flag.Bool("release", false, "add what is new to testdata/surface.txt")
-
-// names gathers lines of the surface.
+// names collects what a running quorum shows.
 type names map[string]bool
 
 func (n names) add(parts ...string) { n[strings.Join(parts, " ")] = true }
@@ -72,27 +65,10 @@ func get(t *testing.T, address, route string) []byte {
 	return body
 }
 
-// accepted reports whether a command still takes a flag whose name has changed since.
-func accepted(line string) bool {
-	words := strings.Fields(line)
-	if words[0] != "flag" {
-		return false
-	}
-	name := strings.TrimPrefix(words[len(words)-1], "--")
-	cmd, rest, err := newRoot(&Env{}).Find(words[1 : len(words)-1])
-	return err == nil && len(rest) == 0 && cmd.Flags().Lookup(name) != nil
-}
-
-// Everything that a release has offered still exists, also under its old name.
-func TestWhatIsReleasedStays(t *testing.T) {
+// A running quorum still serves the released routes and metrics, and the released JSON keys are at their places. New names are
+// recorded from the source, by hack/verify.
+func TestReleasedOutputStays(t *testing.T) {
 	now := names{}
-	for cmd := range program.Leaves(newRoot(&Env{})) {
-		path := strings.TrimPrefix(cmd.CommandPath(), "quorum ")
-		now.add("command", path)
-		cmd.InitDefaultHelpFlag()
-		cmd.Flags().VisitAll(func(f *pflag.Flag) { now.add("flag", path, "--"+f.Name) })
-	}
-
 	dev := start(t, "dev", "-o", "json")
 	a := dev.addresses(t)
 	appendAndRead(t, a.Client, 0, 10)
@@ -143,20 +119,9 @@ func TestWhatIsReleasedStays(t *testing.T) {
 	}
 	dev.stop(t)
 
-	raw, err := os.ReadFile(surface)
-	if err != nil && !*release {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(raw)) {
-		if line = strings.TrimSpace(line); !now[line] && !accepted(line) {
+	for _, line := range released.Read(t, "testdata/output.txt") {
+		if !now[line] {
 			t.Errorf("gone, though released: %s", line)
-		}
-		now[line] = true
-	}
-	if *release {
-		all := slices.Sorted(maps.Keys(now))
-		if err := os.WriteFile(surface, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
 		}
 	}
 }
