@@ -2,17 +2,21 @@ package cli
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir, from the AWS_
@@ -30,7 +34,7 @@ type location struct {
 func locationFlags(e *Env, cmd *cobra.Command) *location {
 	l := &location{env: e, options: store.Options{FS: e.FS, Dial: e.Dial, LookupEnv: e.LookupEnv}}
 	f := cmd.Flags()
-	f.StringVar(&l.options.Endpoint, "endpoint", "", "URL of the S3 server (default: AWS_ENDPOINT_URL, or Amazon's)")
+	f.StringVar(&l.options.Endpoint, "endpoint", "", "URL of the S3 server (default: AWS_ENDPOINT_URL, the profile's, or Amazon's)")
 	f.StringVar(&l.options.Region, "region", "", "region of the bucket (default: found automatically)")
 	f.StringVar(&l.options.Addressing, "addressing", "auto", "auto, path (HOST/BUCKET) or virtual-hosted (BUCKET.HOST)")
 	f.StringVar(&l.options.CAFile, "ca-file", "", "CA certificates to trust for the endpoint (default: ca.crt in --credentials-dir)")
@@ -54,7 +58,7 @@ func (l *location) scratchFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&l.scratch, "scratch", "", "directory for temporary copies of the data (default: below ~/.cache/quorum)")
 }
 
-// scratchDir returns an absolute path. The default is not in /tmp, which is often small, in memory and shared with other users.
+// scratchDir returns a writable, absolute path. The default is not in /tmp, which is often small, in memory and shared with other users.
 func (l *location) scratchDir() (string, error) {
 	dir := l.scratch
 	if dir == "" {
@@ -65,7 +69,16 @@ func (l *location) scratchDir() (string, error) {
 		dir = path.Join(cmp.Or(cache, os.TempDir()), "quorum", fmt.Sprintf("%.8x", sha256.Sum256([]byte(l.url))))
 	}
 	dir, err := filepath.Abs(dir)
-	return filepath.ToSlash(dir), err
+	if err != nil {
+		return "", err
+	}
+	dir = filepath.ToSlash(dir)
+	probe := path.Join(dir, "probe-"+rand.Text())
+	if err := l.env.FS.MkdirAll(probe); errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOTDIR) {
+		return "", fmt.Errorf("the scratch directory is not writable, so choose another with --scratch DIR: %w", err)
+	}
+	_ = vfs.RemoveAll(l.env.FS, probe) // other failures, such as a full disk, may pass, and the caller reports them
+	return dir, nil
 }
 
 func (l *location) keys() (backup.Keys, error) {

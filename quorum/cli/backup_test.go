@@ -2,9 +2,11 @@ package cli
 
 import (
 	"encoding/json"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -139,6 +141,29 @@ func TestBackupCommandsRefuseBadInput(t *testing.T) {
 	} {
 		if code, _, stderr := on(t, vfs.OS, args...); code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%v: code %d, %s; want %q", args, code, stderr, want)
+		}
+	}
+}
+
+func TestAnUnwritableScratchDirectoryNamesTheFlag(t *testing.T) {
+	scratch := filepath.ToSlash(t.TempDir())
+	for _, failure := range []error{syscall.EACCES, syscall.EROFS} {
+		disk := vfs.WithFaults(vfs.OS, func(c vfs.Call) error {
+			if strings.HasPrefix(c.Path, scratch) || strings.Contains(c.Path, "/quorum/") && strings.Contains(c.Path, "probe-") {
+				return &fs.PathError{Op: "mkdir", Path: c.Path, Err: failure}
+			}
+			return nil
+		})
+		for _, args := range [][]string{
+			{"backup", "run", t.TempDir(), "--once", "--bootstrap-controller", "q-0:9093", "--scratch", scratch},
+			{"backup", "verify", archive + "/plain"},
+		} {
+			if code, _, stderr := on(t, disk, args...); code != 1 || !strings.Contains(stderr, "--scratch DIR") {
+				t.Errorf("%v with %v: code %d, %s", args, failure, code, stderr)
+			}
+		}
+		if code, _, stderr := on(t, disk, "backup", "verify", archive+"/plain", "--scratch", t.TempDir()); code != 0 {
+			t.Errorf("with another directory: code %d, %s", code, stderr)
 		}
 	}
 }

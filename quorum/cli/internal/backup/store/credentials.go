@@ -26,27 +26,34 @@ const (
 // ErrNoCredentials means that no source of S3 credentials is configured.
 var ErrNoCredentials = errors.New("no S3 credentials")
 
+// login is a source of credentials.
+type login struct {
+	*credentials.Credentials
+	profile  string // the AWS profile that they come from, if any
+	endpoint string // the only server that may get them; empty if the source names none
+}
+
 // credentials chooses exactly one source of credentials. It does not fall back to others, because that
 // would hide the error of the source that the user configured. The S3 client's own fallbacks would
 // also end up asking the machine's metadata address.
-func (o Options) credentials(client *http.Client, sent *secrets) (*credentials.Credentials, error) {
+func (o Options) credentials(client *http.Client, sent *secrets) (login, error) {
 	if o.CredentialsDir != "" {
 		if _, err := o.FS.Stat(o.CredentialsDir); err != nil {
-			return nil, fmt.Errorf("credentials directory: %w", err)
+			return login{}, fmt.Errorf("credentials directory: %w", err)
 		}
 		// The directory may hold only ca.crt, as with workload identity. The credentials then come from a
 		// source below.
 		if there, err := vfs.Exists(o.FS, path.Join(o.CredentialsDir, accessKeyID)); there || err != nil {
-			return credentials.New(&directoryCredentials{fs: o.FS, dir: o.CredentialsDir}), err
+			return login{Credentials: credentials.New(&directoryCredentials{fs: o.FS, dir: o.CredentialsDir})}, err
 		}
 	}
 	switch tokenFile := o.env("AWS_WEB_IDENTITY_TOKEN_FILE"); {
 	case o.env(accessKeyID) != "" && o.env(secretAccessKey) == "":
-		return nil, fmt.Errorf("%s is set, but %s is not", accessKeyID, secretAccessKey)
+		return login{}, fmt.Errorf("%s is set, but %s is not", accessKeyID, secretAccessKey)
 	case o.env(accessKeyID) != "":
-		return credentials.NewStaticV4(o.env(accessKeyID), o.env(secretAccessKey), o.env(sessionTokenName)), nil
+		return login{Credentials: credentials.NewStaticV4(o.env(accessKeyID), o.env(secretAccessKey), o.env(sessionTokenName))}, nil
 	case tokenFile != "":
-		return credentials.New(&credentials.STSWebIdentity{
+		return login{Credentials: credentials.New(&credentials.STSWebIdentity{
 			Client: client, STSEndpoint: o.stsEndpoint(), RoleARN: o.env("AWS_ROLE_ARN"),
 			GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
 				token, err := vfs.ReadFile(o.FS, tokenFile)
@@ -54,7 +61,7 @@ func (o Options) credentials(client *http.Client, sent *secrets) (*credentials.C
 				sent.add("web identity", text)
 				return &credentials.WebIdentityToken{Token: text}, err
 			},
-		}), nil
+		})}, nil
 	}
 	// If one of the container variables is set (EKS Pod Identity, ECS), the IAM provider asks only the
 	// address in that variable.
@@ -62,43 +69,18 @@ func (o Options) credentials(client *http.Client, sent *secrets) (*credentials.C
 	iam.Container.CredentialsFullURI = o.env("AWS_CONTAINER_CREDENTIALS_FULL_URI")
 	iam.Container.CredentialsRelativeURI = o.env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
 	if iam.Container.CredentialsFullURI != "" || iam.Container.CredentialsRelativeURI != "" || o.InstanceRole {
-		return credentials.New(iam), nil
+		return login{Credentials: credentials.New(iam)}, nil
 	}
 	if profile := o.profile(); profile != nil {
-		return profileCredentials(profile, client)
+		return o.profileLogin(profile, client)
 	}
 	const keys = accessKeyID + " and " + secretAccessKey
 	if o.env("KUBERNETES_SERVICE_HOST") != "" {
-		return nil, fmt.Errorf("%w: put %s into the Secret that secretName names, or give the Pod's ServiceAccount an AWS role "+
+		return login{}, fmt.Errorf("%w: put %s into the Secret that secretName names, or give the Pod's ServiceAccount an AWS role "+
 			"(IRSA or EKS Pod Identity); Google Cloud Storage needs HMAC keys", ErrNoCredentials, keys)
 	}
-	return nil, fmt.Errorf("%w: provide %s as environment variables or as files in --credentials-dir, set AWS_PROFILE, "+
+	return login{}, fmt.Errorf("%w: provide %s as environment variables or as files in --credentials-dir, set AWS_PROFILE, "+
 		"or pass --instance-role", ErrNoCredentials, keys)
-}
-
-// profile returns the profile of AWS's shared files, or nil if the user has neither named one nor such a file.
-func (o Options) profile() *credentials.FileAWSCredentials {
-	name, file := o.env("AWS_PROFILE"), o.env("AWS_SHARED_CREDENTIALS_FILE")
-	if name == "" && file == "" {
-		file = path.Join(o.env("HOME"), ".aws", "credentials")
-		if there, _ := vfs.Exists(o.FS, file); !there || o.env("HOME") == "" {
-			return nil
-		}
-	}
-	return &credentials.FileAWSCredentials{Filename: file, Profile: cmp.Or(name, "default")}
-}
-
-func profileCredentials(profile *credentials.FileAWSCredentials, client *http.Client) (*credentials.Credentials, error) {
-	creds := credentials.New(profile)
-	value, err := creds.GetWithContext(&credentials.CredContext{Client: client})
-	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
-		return nil, fmt.Errorf("AWS profile %q: %w", profile.Profile, err)
-	}
-	if err != nil || value.AccessKeyID == "" { // do not quote the error: it may contain a line of the file
-		return nil, fmt.Errorf("AWS profile %[1]q is missing or gives no keys: check it, or export its keys with "+
-			"`aws configure export-credentials --profile %[1]s --format env`", profile.Profile)
-	}
-	return creds, nil
 }
 
 // stsEndpoint prefers the region in which this process runs to that of the bucket.

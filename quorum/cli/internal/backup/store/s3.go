@@ -62,12 +62,6 @@ func openS3(bucket, prefix string, o Options) (Store, error) {
 	if prefix != "" {
 		prefix += "/" // or "orders" would also list "orders-test"
 	}
-	address := cmp.Or(o.Endpoint, o.env("AWS_ENDPOINT_URL_S3"), o.env("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
-	endpoint, err := url.Parse(address)
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" ||
-		endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, errors.New("the endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without a bucket or credentials")
-	}
 	roots, err := o.roots()
 	if err != nil {
 		return nil, err
@@ -87,12 +81,44 @@ func openS3(bucket, prefix string, o Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	endpoint, err := o.endpoint(creds)
+	if err != nil {
+		return nil, err
+	}
 	s := &s3{
 		bucket: bucket, prefix: prefix, host: endpoint.Host, sse: sse, transport: t,
 		dualStack: strings.Contains(endpoint.Host, ".dualstack.") || strings.EqualFold(o.env("AWS_USE_DUALSTACK_ENDPOINT"), "true"),
-		options:   minio.Options{Creds: creds, Secure: endpoint.Scheme == "https", Transport: t, BucketLookup: lookup, MaxRetries: 4},
+		options:   minio.Options{Creds: creds.Credentials, Secure: endpoint.Scheme == "https", Transport: t, BucketLookup: lookup, MaxRetries: 4},
 	}
 	return s, s.useRegion(cmp.Or(o.Region, o.env("AWS_REGION"), o.env("AWS_DEFAULT_REGION")))
+}
+
+// endpoint returns the server's URL. Keys that belong to one server are never sent to another.
+func (o Options) endpoint(keys login) (*url.URL, error) {
+	endpoint, err := parseEndpoint(cmp.Or(o.Endpoint, o.env("AWS_ENDPOINT_URL_S3"), o.env("AWS_ENDPOINT_URL"), keys.endpoint, "https://s3.amazonaws.com"))
+	if keys.endpoint == "" {
+		return endpoint, err
+	}
+	own, ownErr := parseEndpoint(keys.endpoint)
+	switch {
+	case ownErr != nil:
+		return nil, fmt.Errorf("endpoint_url of AWS profile %q: %w", keys.profile, ownErr)
+	case err != nil:
+		return nil, err
+	case own.Scheme != endpoint.Scheme || !strings.EqualFold(own.Host, endpoint.Host):
+		return nil, fmt.Errorf("the keys of AWS profile %q are for %s, but the endpoint is %s: remove --endpoint, AWS_ENDPOINT_URL and "+
+			"AWS_ENDPOINT_URL_S3, or set AWS_PROFILE to another profile", keys.profile, own, endpoint)
+	}
+	return endpoint, nil
+}
+
+func parseEndpoint(address string) (*url.URL, error) {
+	endpoint, err := url.Parse(address)
+	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" ||
+		endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
+		return nil, errors.New("the endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without a bucket or credentials")
+	}
+	return endpoint, nil
 }
 
 func (o Options) serverSideEncryption() (encrypt.ServerSide, error) {

@@ -45,7 +45,7 @@ type Options struct {
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	LookupEnv func(name string) (string, bool)
 
-	Endpoint       string // URL of the S3 server; if empty, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon's
+	Endpoint       string // URL of the S3 server; if empty, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the AWS profile's or Amazon's
 	Region         string // the bucket's region; if empty, AWS_REGION, or else the server is asked
 	Addressing     string // auto (or empty), path or virtual-hosted
 	CAFile         string // more CA certificates to trust; if empty, ca.crt in CredentialsDir
