@@ -106,8 +106,18 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 
 .PHONY: test
 test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version
+ifeq ($(shell uname -s),Linux)
 	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
 	@hack/tools/skipped
+else
+	@echo "test: SKIPPED the tests of the server, the client, the commands and the running operator: they need Linux."
+	@echo "test: running those of consensus, storage, the protocol and the operator's planner."
+	$(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m $(PORTABLE_PACKAGES)
+endif
+
+# The tests of these packages open no socket and start no program. Others need /proc, or loopback addresses besides 127.0.0.1.
+PORTABLE_PACKAGES = $(addprefix ./quorum/,sim storage raft/... replica record group state identity wire config) \
+	$(addprefix ./controllers/,plan access resources)
 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
