@@ -246,6 +246,15 @@ type cursor struct {
 	lastEpoch int32 // the epoch of the last batch that was read; -1: nothing was read
 }
 
+// maxElections is the most elections that a Table expects between two of its requests.
+const maxElections = 100
+
+// mayBeAnotherHistory reports whether a leader's epoch is too far above an earlier one to be the result of elections. It
+// complements verify, which accepts any epoch that is older than the leader's first segment. An earlier epoch of -1 is unknown.
+func mayBeAnotherHistory(earlier, leader int32) bool {
+	return earlier >= 0 && leader-earlier > maxElections
+}
+
 // verify checks that the leader's log has all that was read up to the cursor (KIP-320). Committed records are missing only after
 // a recovery or restore. epoch is the leader's expected epoch, or -1 for any.
 func (q *requester) verify(k *conn, c cursor, epoch int32) error {

@@ -75,7 +75,7 @@ type TableStatus struct {
 	Stale bool
 	// LastContact is when the table was last caught up with the member that it reads from. It advances
 	// about every second. It also stops if that member has lost its leader, because the member then stops
-	// serving readers within a few seconds.
+	// serving readers within eight seconds.
 	LastContact time.Time
 	// Err is set while the table cannot follow the log for a reason that needs attention, such as a
 	// revoked password. The table keeps retrying.

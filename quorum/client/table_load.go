@@ -54,6 +54,7 @@ type loader struct {
 	publishAt int64
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
 	member    string    // the member that sent the last batches
+	epoch     int32     // the leader epoch of the last fetch; -1: there was none in this load
 	// mixed means that the working entries come from more than one member. It matters only during a load.
 	mixed  bool
 	source *memberCopy // set during a stale load
@@ -117,7 +118,7 @@ func (l *loader) loadAllowingStale(ctx context.Context) error {
 
 func (l *loader) startLoad(end int64) {
 	l.working, l.loading = newEntries(), true
-	l.events = nil
+	l.events, l.epoch = nil, -1
 	l.publishAt, l.currentAt = end, time.Now()
 	l.reader.seek(0)
 	l.reader.wanted.Store(end)
@@ -140,6 +141,10 @@ func (l *loader) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if mayBeAnotherHistory(l.epoch, l.reader.position.epoch) {
+		return ErrLogChanged
+	}
+	l.epoch = l.reader.position.epoch
 	if len(got.batches) > 0 {
 		l.mixed, l.member = l.working.Len() > 0 && (l.mixed || got.member != l.member), got.member
 	}

@@ -38,7 +38,7 @@ type Options struct {
 	// Ballast is the size of a file that reserves space for appends on a full disk (see ballast.go). To
 	// cover any append, it must be a little more than MaxGroup. 0 means no such file.
 	Ballast int64
-	Random  io.Reader // generates a directory id if meta.properties has none; nil: crypto/rand
+	Random  io.Reader // for a directory id if meta.properties has none, and for BecomeSoleVoter; nil: crypto/rand
 
 	// OnBatch, if set, is called for every batch in order before Open returns: the newest checkpoint's
 	// data batches, including empty ones, then the log after it. A batch is valid only during the call.

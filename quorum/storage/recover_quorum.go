@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 
@@ -17,6 +18,7 @@ type QuorumRecovery struct {
 	Last      raft.OffsetAndEpoch // the end of the log that the user has seen and accepted
 	NodeID    raft.NodeID         // the member's node id after the recovery; None keeps its current id
 	Timestamp int64               // of the new records, in milliseconds since 1970
+	Random    io.Reader           // chooses the epoch; nil: crypto/rand
 }
 
 // Recovered is the result of RecoverQuorum.
@@ -26,7 +28,7 @@ type Recovered struct {
 	Already bool // an earlier run had already recovered the directory
 }
 
-// EpochStep is how far a recovery raises the epoch. Even if the lost voters are still running and
+// EpochStep is how far a recovery raises the epoch at least. Even if the lost voters are still running and
 // holding elections, they cannot have advanced the epoch this far.
 const EpochStep = 1_000_000
 
@@ -44,7 +46,7 @@ var ErrLogMoved = errors.New("the end of the log has changed")
 func RecoverQuorum(fsys vfs.FS, dir string, o QuorumRecovery) (Recovered, error) {
 	// These options disable the ballast file, so Open frees its space. The member's next start recreates
 	// it.
-	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults()
+	options := Options{NodeID: raft.None, Topic: o.Topic, Random: o.Random}.withDefaults()
 	b, err := vfs.ReadFile(fsys, path.Join(dir, options.Topic+"-0", PartitionFile))
 	if err == nil {
 		options.TopicID, err = DecodePartition(b)
@@ -93,5 +95,5 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 	// Clients may have read records beyond the end of this log. Jump ahead, so that their offsets are not
 	// reused.
 	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, mode, o.Timestamp)
-	return Recovered{Voter: key, Epoch: epoch}, err
+	return Recovered{Voter: key, Epoch: d.Log.LastEpoch()}, err
 }

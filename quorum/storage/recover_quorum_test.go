@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -259,5 +260,38 @@ func TestAnExpiredTombstoneStaysWhileItIsTheLastRecord(t *testing.T) {
 	}
 	if keys := keysAfter(batch(13, 3, 1)); keys["b"] {
 		t.Errorf("after a later record, the tombstones are %v, want none", keys)
+	}
+}
+
+func TestEachRecoveryHasItsOwnEpoch(t *testing.T) {
+	epochs := map[raft.Epoch]bool{}
+	for range 5 {
+		disk, last := survivor(t, 1)
+		done, err := storage.RecoverQuorum(disk, dataDir, storage.QuorumRecovery{Last: last, NodeID: raft.None})
+		must(t, err)
+		if step := done.Epoch - last.Epoch; step < storage.EpochStep || step >= 2*storage.EpochStep {
+			t.Errorf("the epoch rose by %d, want one to two million", step)
+		}
+		epochs[done.Epoch] = true
+	}
+	if len(epochs) < 4 { // one in 100,000 runs has two equal epochs
+		t.Errorf("five recoveries of the same log have the epochs %v", epochs)
+	}
+}
+
+func TestEpochsLastForAThousandRecoveries(t *testing.T) {
+	recoveries := 0
+	for used := raft.Epoch(0); ; recoveries++ {
+		lowest, err := storage.EpochAfter(used)
+		if err != nil {
+			break
+		}
+		used = lowest + storage.EpochStep // the highest random amount
+		if used < lowest || math.MaxInt32-used < storage.EpochStep {
+			t.Fatalf("recovery %d can choose epoch %d, which leaves too few for elections", recoveries, used)
+		}
+	}
+	if recoveries < 1000 {
+		t.Errorf("the epochs last for %d recoveries", recoveries)
 	}
 }

@@ -1,8 +1,12 @@
 package storage
 
 import (
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 
@@ -11,19 +15,30 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// EpochAfter returns the epoch in which a recovered or restored quorum continues, given the highest one that is known.
+// epochSpread is the number of epochs from which a recovery or restore picks one at random. Two attempts that start from the
+// same state have the same cluster ID and offsets, so only the epoch tells a client that their records differ. With this
+// spread, the 2^31 epochs last for at least 1,000 recoveries in a row.
+const epochSpread = 1_000_000
+
+// EpochAfter returns the lowest epoch in which a recovered or restored quorum may continue, given the highest one that is known.
 func EpochAfter(used raft.Epoch) (raft.Epoch, error) {
-	if used > math.MaxInt32-2*EpochStep {
+	if used > math.MaxInt32-2*EpochStep-epochSpread {
 		return 0, fmt.Errorf("epoch %d cannot be raised by %d: it would leave too few for elections", used, EpochStep)
 	}
 	return used + EpochStep, nil
 }
 
-// BecomeSoleVoter leaves the directory as if its member had elected itself in next.Epoch and then
-// stopped. It appends one control batch, which makes the member the only voter and carries the given
-// group records, and then the batches of a jump to next.Offset. A crash leaves all of them or none.
+// BecomeSoleVoter leaves the directory as if its member had elected itself and then stopped. The epoch
+// is next.Epoch, which must come from EpochAfter, plus a random amount (see epochSpread). It appends one
+// control batch, which makes the member the only voter and carries the given group records, and then the
+// batches of a jump to next.Offset. A crash leaves all of them or none.
 // No other goroutine may use the Dir meanwhile, and after an error the caller must abandon it.
 func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, mode record.Mode, timestamp int64, records ...record.GroupRecord) error {
+	var random [4]byte
+	if _, err := io.ReadFull(cmp.Or(d.o.Random, rand.Reader), random[:]); err != nil {
+		return fmt.Errorf("choose an epoch: %w", err)
+	}
+	next.Epoch += raft.Epoch(binary.BigEndian.Uint32(random[:]) % epochSpread)
 	key := raft.ReplicaKey{ID: d.meta.NodeID, DirectoryID: d.meta.DirectoryID}
 	// The voter has no endpoints yet. The member writes its own when it leads, and until then no peer looks for it.
 	set := raft.VoterSet{{Key: key, KRaft: raft.VersionRange{Max: 1}}}

@@ -1,0 +1,135 @@
+package client_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// twoSurvivors writes n=10 and n=20, and kills all three voters. Only the disk of the second member that it returns has n=20.
+func twoSurvivors(t *testing.T, q *memquorum.Quorum) (behind, better *memquorum.Member) {
+	t.Helper()
+	leader, writer := int(q.Leader().ID), openTable(t, q, q.Net.Dial, "")
+	behind, better = q.Members[(leader+1)%3], q.Members[(leader+2)%3]
+	write(t, writer, "n=10", "last=1")
+	time.Sleep(time.Second)
+	behind.Kill()
+	write(t, writer, "n=20", "last=1")
+	writer.Close()
+	for _, m := range q.Members[:3] {
+		m.Kill()
+	}
+	return behind, better
+}
+
+// recoverFrom makes a member the only voter, in an epoch that is extra above the lowest possible one, and starts it.
+func recoverFrom(t *testing.T, m *memquorum.Member, extra uint32) {
+	t.Helper()
+	report, err := inspect.Verify(m.Disk, memquorum.Dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := bytes.NewReader(binary.BigEndian.AppendUint32(nil, extra))
+	_, err = storage.RecoverQuorum(m.Disk, memquorum.Dir, storage.QuorumRecovery{Last: report.Logs[0].Last, NodeID: raft.None, Random: random})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Start()
+}
+
+// The two attempts have the same cluster ID and end at the same offset.
+func TestTableNoticesARepeatedRecovery(t *testing.T) {
+	const first = 500_000
+	for name, second := range map[string]uint32{"a higher epoch": 900_000, "a slightly higher epoch": first + 10, "a lower epoch": 100_000} {
+		t.Run(name, func(t *testing.T) {
+			withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+				behind, better := twoSurvivors(t, q)
+				recoverFrom(t, behind, first)
+				reader, writer := openTable(t, q, q.Net.Dial, ""), openTable(t, q, q.Net.Dial, "")
+				events := watched(t, reader)
+				if got := events(); got != "put last 1, put n 10, loaded" {
+					t.Fatalf("after the first recovery, got the events %q", got)
+				}
+				time.Sleep(time.Minute) // idle connections close; an attempt on a dead one would have an unknown outcome
+				behind.Kill()
+				recoverFrom(t, better, second)
+
+				mustSync(t, reader)
+				if got := events(); got != "put n 20" {
+					t.Errorf("after the second recovery, got the events %q", got)
+				}
+				if _, err := writer.Update(t.Context(), "n", increment); err != nil {
+					t.Fatal(err)
+				}
+				wantContent(t, writer, "", "last=1 n=21")
+			})
+		})
+	}
+}
+
+// A leader cannot tell whether an epoch that is older than its first segment belongs to its log.
+func TestTableNoticesARecoveryWhoseSegmentIsDeleted(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3, Properties: compactSoon}, func(t *testing.T, q *memquorum.Quorum) {
+		behind, better := twoSurvivors(t, q)
+		recoverFrom(t, behind, 500_000)
+		laptop := q.Net.AddHost("laptop")
+		table := openTable(t, q, q.Net.DialFrom(laptop), "")
+		write(t, table, "a=1")
+		time.Sleep(time.Minute)
+		behind.Kill()
+		q.Net.Cut(laptop, better.IP, true)
+		recoverFrom(t, better, 900_000)
+		writer := openTable(t, q, q.Net.Dial, "")
+		for _, change := range []string{"a=1", "b=1", "c=1"} { // each begins a segment
+			write(t, writer, change)
+			time.Sleep(time.Minute)
+		}
+		q.Net.Heal(laptop, better.IP)
+		if _, err := table.Update(t.Context(), "n", increment); err != nil {
+			t.Fatal(err)
+		}
+		wantContent(t, table, "", "a=1 b=1 c=1 last=1 n=21")
+	})
+}
+
+// An observer that has followed the first attempt has committed records that the second one lacks.
+func TestAnObserverOfAnEarlierRecoveryNeedsAnEmptyDisk(t *testing.T) {
+	for name, second := range map[string]uint32{"a higher epoch": 900_000, "a lower epoch": 100_000} {
+		t.Run(name, func(t *testing.T) {
+			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"client.read.replicas=observers"}}
+			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+				observer := q.Members[3]
+				observer.Kill()
+				behind, better := twoSurvivors(t, q)
+				recoverFrom(t, behind, 500_000)
+				observer.Start()
+				q.Await("the observer to be ready", func() bool { return observer.Status() != nil && observer.Status().Ready })
+				time.Sleep(10 * time.Second)
+				table := openTable(t, q, q.Net.Dial, "")
+				wantContent(t, table, "", "last=1 n=10")
+
+				behind.Kill()
+				recoverFrom(t, better, second)
+				time.Sleep(time.Minute)
+				wantContent(t, table, "", "last=1 n=20")
+				wantContent(t, openTable(t, q, q.Net.Dial, ""), "", "last=1 n=20")
+				if observer.Status().Ready {
+					t.Error("the observer is ready with the records of the first attempt")
+				}
+
+				observer.Kill()
+				observer.Disk = vfs.NewMem()
+				observer.Format(1, nil)
+				observer.Start()
+				q.Await("the observer to be ready", func() bool { return observer.Status() != nil && observer.Status().Ready })
+			})
+		})
+	}
+}
