@@ -49,6 +49,9 @@ func (t *Table) Update(ctx context.Context, key string, f func(old []byte, found
 // Txn returns the offset of the first record written, or -1 if there was none. By then the table shows the write, unless the
 // context ended after the commit. An error that matches ErrUnknownOutcome means that the write may be committed. After any other
 // error, including that of f, nothing was written.
+//
+// Each key that f reads but does not write is stored with the batch, and raises the chance of a needless retry. To read
+// thousands of keys, use Tx.Guard.
 func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
 	ctx, cancel := t.limit(ctx)
 	defer cancel()
@@ -62,10 +65,10 @@ func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
 		case err == nil && len(tx.records) > 0:
 			offset, err := t.commit(ctx, tx)
 			if !errors.Is(err, errConflict) {
-				return offset, err
+				return offset, withRejections(err, conflicts)
 			}
 			if err := t.awaitConflict(ctx, tx.state.position, conflicts); err != nil {
-				return -1, err
+				return -1, withRejections(err, conflicts+1)
 			}
 			conflicts++
 		case synced || len(tx.read) == 0:
@@ -85,6 +88,14 @@ func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
 }
 
 var errConflict = errors.New("the write was rejected, and no earlier attempt can be committed")
+
+// withRejections adds to an error that the transaction had conflicts before, which a timeout alone would hide.
+func withRejections(err error, conflicts int) error {
+	if err == nil || conflicts < 2 {
+		return err
+	}
+	return fmt.Errorf("%w; before that, the transaction was rejected %d times because its keys may have changed", err, conflicts)
+}
 
 // commit writes a transaction's records, and waits until the table shows them.
 func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
@@ -118,7 +129,7 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 
 // attemptFailed reads the log from the transaction's position on, and reports whether the log proves
 // that batch w is not committed and never will be. Two kinds of record after that position make every
-// leader reject w: a record with a key that the transaction read or wrote, and a record from before
+// leader reject w: a record with a key that the transaction depends on, and a record from before
 // that leader's election.
 func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 	end, err := t.requester.end(ctx)
@@ -139,8 +150,7 @@ func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 			if b.ProducerID == w.producer.id && b.BaseSequence == w.producer.sequence {
 				return committed // this is batch w, but the leader has forgotten its producer
 			}
-			_, written := tx.written[string(rec.Key)]
-			failed = failed || written || tx.read[string(rec.Key)] || int32(b.Epoch) < end.epoch
+			failed = failed || tx.dependsOn(string(rec.Key)) || int32(b.Epoch) < end.epoch
 			return nil
 		})
 		if err != nil {
@@ -171,6 +181,7 @@ type Tx struct {
 	read    map[string]bool
 	records []Record
 	written map[string]int // for each written key, its index in records
+	guard   *string        // the argument of Guard
 	err     error
 }
 
@@ -190,6 +201,22 @@ func (tx *Tx) Put(key string, value []byte) { tx.write(key, append([]byte{}, val
 
 // Delete removes a key.
 func (tx *Tx) Delete(key string) { tx.write(key, nil) }
+
+// Guard makes a marker key the transaction's only condition, and deletes that key. Transactions with the same marker then
+// exclude each other, at a cost that does not depend on the keys that they read or write. Other writes are no conflict.
+func (tx *Tx) Guard(marker string) {
+	tx.Delete(marker)
+	tx.guard = &marker
+}
+
+// dependsOn reports whether a later record with a key makes the leader reject the transaction.
+func (tx *Tx) dependsOn(key string) bool {
+	if tx.guard != nil {
+		return key == *tx.guard
+	}
+	_, written := tx.written[key]
+	return written || tx.read[key]
+}
 
 func (tx *Tx) write(key string, value []byte) {
 	tx.checkKey(key)
@@ -219,19 +246,21 @@ func (tx *Tx) unchangedIn(s *tableState) bool {
 	return true
 }
 
-// batch returns the transaction's records with their conditions. A transaction that has read nothing needs none.
+// batch returns the transaction's records with their conditions. Without a read or a guard there are none.
 func (tx *Tx) batch() *batchWrite {
 	w := &batchWrite{records: tx.records}
-	if len(tx.read) == 0 {
+	if len(tx.read) == 0 && tx.guard == nil {
 		return w
 	}
 	w.basis = &tx.state.position
 	since := strconv.AppendInt(nil, tx.state.position.offset, 10)
-	for i := range w.records {
-		w.records[i].Headers = []Header{{Key: HeaderIfUnchangedSince, Value: since}}
+	for i, r := range w.records {
+		if tx.dependsOn(string(r.Key)) {
+			w.records[i].Headers = []Header{{Key: HeaderIfUnchangedSince, Value: since}}
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(tx.read)) {
-		if _, written := tx.written[key]; !written {
+		if _, written := tx.written[key]; !written && tx.dependsOn(key) {
 			w.records[0].Headers = append(w.records[0].Headers, Header{Key: HeaderAlsoUnchanged, Value: []byte(key)})
 		}
 	}
