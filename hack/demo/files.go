@@ -31,20 +31,33 @@ var fileBenchmark = []step{
 	{"read everything back", (*demo).readBack},
 }
 
-// recipeOverlay adapts the manual's recipe. The cluster cannot pull Traefik, so our image takes its place, under Traefik's user ID.
+// recipeOverlay adapts the manual's recipe to the demo's quorum and namespace. The cluster cannot pull Traefik, so our image
+// takes its place, under Traefik's user ID.
 const recipeOverlay = `
-resources: [../../../docs/examples/traefik]
+namespace: %[3]s
+resources: [../../../docs/examples/traefik/writer, ../../../docs/examples/traefik/app]
 images: [{name: registry.example.com/kraft-operator, newName: %[1]s, newTag: %[2]s}, {name: traefik, newName: %[1]s, newTag: %[2]s}]
 configMapGenerator: [{name: mounted, literals: [value=0], options: {disableNameSuffixHash: true}}]
 patches:
 - patch: |
     apiVersion: apps/v1
     kind: Deployment
-    metadata: {name: traefik}
+    metadata: {name: apply-routes, namespace: platform}
     spec:
       template:
         spec:
-          volumes: [{name: mounted, configMap: {name: mounted}}]
+          volumes: [{name: orders, secret: {secretName: orders-user-app}}]
+          containers:
+          - name: apply
+            args: ["--wait=traefik-sync.%[3]s.svc:8081", --command-config=/etc/orders/client.properties]
+- patch: |
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata: {name: traefik, namespace: edge}
+    spec:
+      template:
+        spec:
+          volumes: [{name: mounted, configMap: {name: mounted}}, {name: orders, secret: {secretName: orders-user-app}}]
           containers:
           - name: traefik
             command: [/quorum, watch, unused/]
@@ -59,11 +72,12 @@ type sidecarPod struct {
 	root    string // the file system of the main container, as this machine sees it
 }
 
-// startSidecar applies the recipe: a Job writes the routes as keys, and a sidecar turns them into files.
+// startSidecar applies the recipe: a Deployment writes the routes as keys, and a sidecar turns them into files.
 func (d *demo) startSidecar(ctx context.Context) (string, error) {
 	const overlay = "dist/demo/files"
 	tag := strings.LastIndex(d.newImage, ":")
-	if err := writeFile(overlay, "kustomization.yaml", fmt.Sprintf(recipeOverlay, d.newImage[:tag], d.newImage[tag+1:])); err != nil {
+	kustomization := fmt.Sprintf(recipeOverlay, d.newImage[:tag], d.newImage[tag+1:], d.namespace)
+	if err := writeFile(overlay, "kustomization.yaml", kustomization); err != nil {
 		return "", err
 	}
 	if err := d.kubectl(ctx, "apply", "-n", d.namespace, "-k", overlay); err != nil {
@@ -92,13 +106,25 @@ func (d *demo) startSidecar(ctx context.Context) (string, error) {
 	if err := d.awaitFile(ctx, "files/routes.yaml", "shop.example.com"); err != nil {
 		return "", err
 	}
+	if err := d.suspendWriter(ctx); err != nil {
+		return "", err
+	}
 	// The image has no cat, so compare the files with the keys to show that the main container can read them.
 	out, err := d.kubectlOutput(ctx, "exec", "-n", d.namespace, pod.Name, "-c", "traefik", "--",
 		"/quorum", "apply", "/files", "--prefix=routes/", "--dry-run")
 	if err == nil && !strings.HasPrefix(out, "0 created, 0 updated, 0 deleted, 1 unchanged") {
 		err = errors.New("the files differ from the keys")
 	}
-	return "a Job applied routes.yaml; another user's container reads it from the sidecar's emptyDir", err
+	return "apply --watch wrote routes.yaml and waited for the sidecar; another user's container reads it from the sidecar's emptyDir", err
+}
+
+// suspendWriter waits until the recipe's writer is ready, and then stops it, because it would undo the writes of later steps.
+func (d *demo) suspendWriter(ctx context.Context) error {
+	const writer = "deployment/apply-routes"
+	if err := d.kubectl(ctx, "rollout", "status", "-n", d.namespace, writer, "--timeout=2m"); err != nil {
+		return err
+	}
+	return d.kubectl(ctx, "delete", "-n", d.namespace, writer, "--cascade=foreground")
 }
 
 // rollWithFiles applies a new route every second during the rolling update, and waits for each in the sidecar's Pod.

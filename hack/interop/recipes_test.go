@@ -36,7 +36,7 @@ func putFile(t *testing.T, name, text string) {
 
 func TestTraefikServesRoutesFromGit(t *testing.T) {
 	const example = "../../docs/examples/traefik/"
-	deployment := readFile(t, example+"deployment.yaml")
+	deployment := readFile(t, example+"app/deployment.yaml")
 	for line := range strings.Lines(recipe(t, "yaml")) {
 		if !strings.Contains(deployment, line) {
 			t.Errorf("the manual's sidecar differs from the example in %q", line)
@@ -91,7 +91,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 		}
 		host = fmt.Sprintf("shop-%d.example.com", i)
 		edit := strings.NewReplacer("shop.example.com", host, "http://shop:8080", shop.URL)
-		putFile(t, filepath.Join(checkout, "routes.yaml"), edit.Replace(readFile(t, example+"routes/routes.yaml")))
+		putFile(t, filepath.Join(checkout, "routes.yaml"), edit.Replace(readFile(t, example+"writer/routes/routes.yaml")))
 		cli.output(t, "apply", checkout, "--prefix", "routes/", "--prune", "--timeout", "50s")
 		routed(host)
 	}

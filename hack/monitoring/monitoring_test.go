@@ -77,6 +77,10 @@ quorum_disk_below_reserve{namespace="sick",quorum="q"} 1
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="0.5"} 0
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="1"} N
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="+Inf"} N
+quorum_sync_last_contact_age_seconds{namespace="sick"} 90
+quorum_sync_rejected{namespace="sick"} 1
+quorum_sync_last_contact_age_seconds{namespace="intended"} 1
+quorum_sync_rejected{namespace="intended"} 0
 controller_runtime_reconcile_errors_total{namespace="sick",controller="metadataquorum"} N
 `
 

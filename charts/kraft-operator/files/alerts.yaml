@@ -194,6 +194,26 @@ spec:
         summary: The disk of {{ $labels.namespace }}/{{ $labels.pod }} is slow.
         description: The 99th percentile of fsync latency is above 500 ms, which delays appends.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskslow
+  - name: kraft-sidecars # from the metrics of quorum sync; one alert for each namespace, because all its Pods usually share the cause
+    rules:
+    - alert: KraftSyncNoContact
+      expr: count by (namespace) (quorum_sync_last_contact_age_seconds > 60)
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} sidecars in {{ $labels.namespace }} have lost contact with their quorum.'
+        description: They keep their files, but get no changes.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftsyncnocontact
+    - alert: KraftSyncRejected
+      expr: count by (namespace) (quorum_sync_rejected == 1)
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} Pods in {{ $labels.namespace }} do not use the current files.'
+        description: The sidecar cannot write them, a required file is missing, or the program rejects them.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftsyncrejected
   - name: kraft-operator
     rules:
     - alert: KraftOperatorDown

@@ -29,3 +29,17 @@ spec:
     relabelings:
     - sourceLabels: [__meta_kubernetes_pod_label_kraft_operator_io_quorum]
       targetLabel: quorum
+---
+# The sidecars that run quorum sync. Give their Pods this label, and name the port of --health "sync".
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: sidecars
+spec:
+  namespaceSelector:
+    any: true
+  selector:
+    matchLabels:
+      kraft-operator.io/sync: "true"
+  podMetricsEndpoints:
+  - port: sync

@@ -5,7 +5,7 @@
 {{- if .podMonitors.enabled }}
   {{- range splitList "\n---\n" ($.Files.Get "files/podmonitors.yaml") }}
     {{- $monitor := fromYaml . }}
-    {{- if and $monitor.spec.namespaceSelector $.Values.watchNamespaces }}
+    {{- if and (eq $monitor.metadata.name "members") $.Values.watchNamespaces }}
       {{- $_ := set $monitor.spec "namespaceSelector" (dict "matchNames" $.Values.watchNamespaces) }}
     {{- end }}
     {{- $objects = append $objects (dict "object" $monitor "labels" $.Values.monitoring.podMonitors.labels) }}

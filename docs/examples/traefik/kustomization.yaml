@@ -1,7 +1,6 @@
-# Traefik with routes from Git, for the quorum of config/samples. Set your image of kraft-operator in both manifests.
+# Traefik with routes from Git. README.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [job.yaml, deployment.yaml]
-configMapGenerator: # its name changes with its content, and so does the Job that mounts it
-- name: routes
-  files: [routes/routes.yaml]
+resources: [namespaces.yaml, quorum, writer, app]
+images:
+- {name: registry.example.com/kraft-operator, newName: registry.example.com/kraft-operator} # set your image of kraft-operator

@@ -1,41 +1,28 @@
 package remote
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
+	"log/slog"
+	"net"
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/fileapply"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	batches "github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
 type applyFlags struct {
-	prefix        string
-	prune, dryRun bool
+	fileapply.Options
+	watch, exitCode bool
+	health, wait    string
+	output          *program.Output
 }
-
-// applied is what -o json prints. The lists hold keys.
-type applied struct {
-	Created   []string `json:"created"`
-	Updated   []string `json:"updated"`
-	Deleted   []string `json:"deleted"`
-	Kept      []string `json:"kept"` // by --prune, because no file can represent them
-	Unchanged int      `json:"unchanged"`
-	DryRun    bool     `json:"dryRun"`
-	Offset    int64    `json:"offset"` // of the first record; -1 if nothing was written
-}
-
-var errOneBatch = fmt.Errorf("the changes do not fit into one transaction of %d MiB (or message.max.bytes), "+
-	"so nothing was written: apply each subdirectory to its own prefix", client.MaxRecordBytes>>20)
 
 func newApply(e *Env) *cobra.Command {
 	var f applyFlags
@@ -43,131 +30,155 @@ func newApply(e *Env) *cobra.Command {
 		Use:   "apply DIR --prefix PREFIX",
 		Short: "Write the files of a directory as keys",
 		Long: `Write each file below DIR to the key PREFIX + its path. One transaction writes the differences, which are printed. The
-command skips .git, and refuses links that lead out of DIR.`,
+command refuses links that lead out of DIR, and never reads .git. It skips .git*, .hg, .svn, .env, .DS_Store and editors'
+temporary files, unless they already have keys. A GLOB without a slash matches at any depth.`,
 		Example: `  quorum apply ./flags --prefix flags/ --prune --bootstrap-server 127.0.0.1:9092`,
 		Args:    program.OneArg("DIR"),
 	}
 	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
-	cmd.Flags().StringVar(&f.prefix, "prefix", "", `prefix of the keys; "flags" means "flags/" (required)`)
-	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete the keys below the prefix that have no file")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print the differences")
-	o := program.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.Prefix, "prefix", "", `prefix of the keys; "flags" means "flags/" (required)`)
+	flags.BoolVar(&f.Prune, "prune", false, "delete the keys below the prefix that have no file")
+	flags.BoolVar(&f.DryRun, "dry-run", false, "only print the differences")
+	flags.BoolVar(&f.exitCode, "exit-code", false, "with --dry-run, exit with 5 if anything differs")
+	flags.StringArrayVar((*[]string)(&f.Include), "include", nil, "apply the skipped files that match `GLOB`")
+	flags.StringArrayVar((*[]string)(&f.Exclude), "exclude", nil, "neither write nor prune what matches `GLOB`")
+	flags.BoolVar(&f.watch, "watch", false, "keep applying each change, and correct the keys every minute")
+	flags.StringVar(&f.health, "health", "", "with --watch, HOST:PORT at which to serve /readyz, /livez and /metrics")
+	flags.StringVar(&f.wait, "wait", "", "wait up to --timeout for the sidecars at all addresses of `HOST:PORT`")
+	f.output = program.OutputFlag(cmd)
 	program.CheckFirst(cmd, func() error {
-		f.prefix = keyfiles.Prefix(f.prefix)
-		switch {
-		case !cmd.Flags().Changed("prefix"):
+		if !flags.Changed("prefix") {
 			return errors.New("--prefix is missing: expected the prefix of the keys, such as flags/")
-		case f.prune && f.prefix == "":
-			return errors.New("--prune needs a --prefix that is not empty: it would delete all other keys of the quorum")
 		}
-		return nil
+		f.Prefix = keyfiles.Prefix(f.Prefix)
+		return f.check()
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		result, err := r.apply(cmd.Context(), args[0], f)
-		switch {
+		f.Dir, f.Timeout = args[0], r.timeout
+		run := r.applyOnce
+		if f.watch {
+			run = r.applyForever
+		}
+		switch err := run(cmd.Context(), f); {
 		case errors.Is(err, client.ErrUnknownOutcome):
 			return program.WithExitCode(fmt.Errorf("%w; run the command again", err), program.UnknownOutcome)
 		case err != nil:
-			return fmt.Errorf("apply %s: %w", args[0], err)
-		case *o == program.AsJSON:
-			return program.PrintJSON(program.Screen(e.Stdout), result)
+			return fmt.Errorf("apply %s: %w", f.Dir, err)
 		}
-		_, err = io.WriteString(program.Screen(e.Stdout), result.String())
-		return err
+		return nil
 	}
 	return cmd
 }
 
-func (r *remote) apply(ctx context.Context, dir string, f applyFlags) (*applied, error) {
-	files, err := keyfiles.Read(dir)
-	if err != nil {
-		return nil, err
-	}
-	if f.prune && len(files) == 0 {
-		return nil, fmt.Errorf("it has no files, so --prune would delete all keys below %q: is it the right directory?", f.prefix)
-	}
-	t, err := r.openTable(ctx, f.prefix)
-	if err != nil {
-		return nil, err
-	}
-	defer t.Close()
-	wanted := map[string][]byte{} // nil deletes the key
-	var kept map[string]error
-	if f.prune {
-		var existing []keyfiles.File
-		existing, kept = keyfiles.FromEntries(f.prefix, t.List(f.prefix))
-		for _, file := range existing {
-			wanted[f.prefix+file.Path] = nil
+func (f *applyFlags) check() error {
+	for flag, globs := range map[string]keyfiles.Globs{"include": f.Include, "exclude": f.Exclude} {
+		for _, glob := range globs {
+			if err := keyfiles.CheckGlob(glob); err != nil {
+				return fmt.Errorf("--%s %q: %w", flag, glob, err)
+			}
 		}
 	}
-	for _, file := range files {
-		wanted[f.prefix+file.Path] = append([]byte{}, file.Data...)
-		delete(kept, f.prefix+file.Path)
+	host, port, err := config.ParseHostPort(f.wait)
+	validWait := err == nil && host != "" && port != 0
+	switch {
+	case f.Prune && f.Prefix == "":
+		return errors.New("--prune needs a --prefix that is not empty: it would delete all other keys of the quorum")
+	case f.wait != "" && !validWait:
+		return fmt.Errorf("--wait %q: expected the HOST:PORT of a headless Service, such as traefik-sync.edge.svc:8081", f.wait)
+	case f.DryRun && (f.watch || f.wait != ""):
+		return errors.New("--dry-run cannot be combined with --watch or --wait")
+	case f.exitCode && !f.DryRun:
+		return errors.New("--exit-code needs --dry-run")
+	case f.health != "" && !f.watch:
+		return errors.New("--health needs --watch")
 	}
-	var result *applied
-	offset, err := t.Txn(ctx, func(tx *client.Tx) (err error) {
-		result, err = writeDifferences(tx, wanted, f)
+	return nil
+}
+
+func (r *remote) applyOnce(ctx context.Context, f applyFlags) error {
+	tree, err := f.Read()
+	if err != nil {
 		return err
+	}
+	table, err := r.openTable(ctx, f.Prefix)
+	if err != nil {
+		return err
+	}
+	result, err := f.Apply(ctx, table, tree)
+	table.Close()
+	if err != nil {
+		return err
+	}
+	if out := program.Screen(r.env.Stdout); *f.output == program.AsJSON {
+		err = program.PrintJSON(out, result)
+	} else {
+		_, err = io.WriteString(out, result.String())
+	}
+	for _, warning := range result.Warnings() {
+		warn(r.env, warning)
+	}
+	switch differences := len(result.Changed()); {
+	case err != nil:
+		return err
+	case f.exitCode && differences > 0:
+		return program.WithExitCode(fmt.Errorf("it differs in %s", program.Plural(differences, "key")), program.ConditionFailed)
+	case f.wait != "":
+		return r.awaitSidecars(ctx, f, result.Origin)
+	}
+	return nil
+}
+
+func (r *remote) awaitSidecars(ctx context.Context, f applyFlags, origin keyfiles.Origin) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	progress := r.env.ProgressLine()
+	count, err := r.sidecars(f.wait).Wait(ctx, origin, func(why error) {
+		if lagging, ok := errors.AsType[*fileapply.LaggingError](why); ok {
+			progress.Show("waiting for %d of %d sidecars", len(lagging.Reasons), lagging.Total)
+		}
 	})
-	if rejected, ok := errors.AsType[*client.Error](err); ok && rejected.Code == batches.MessageTooLarge {
-		return nil, errOneBatch
+	progress.End()
+	out := program.Screen(r.env.Stderr)
+	if lagging, ok := errors.AsType[*fileapply.LaggingError](err); ok {
+		for _, line := range lagging.Lines() {
+			fmt.Fprintln(out, line)
+		}
+		err = fmt.Errorf("the files are not in use at %d of %d sidecars", len(lagging.Reasons), lagging.Total)
 	}
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("the keys are written, but after %s: %w", r.timeout, err)
 	}
-	result.Offset = offset
-	result.Kept = append([]string{}, slices.Sorted(maps.Keys(kept))...)
-	return result, nil
+	fmt.Fprintf(out, "the files are in use at %s\n", program.Plural(count, "sidecar"))
+	return nil
 }
 
-// writeDifferences reads all wanted keys, so that two concurrent runs cannot leave a mix of their files.
-func writeDifferences(tx *client.Tx, wanted map[string][]byte, f applyFlags) (*applied, error) {
-	a := &applied{Created: []string{}, Updated: []string{}, Deleted: []string{}, DryRun: f.dryRun}
-	size := 0
-	for _, key := range slices.Sorted(maps.Keys(wanted)) {
-		value := wanted[key]
-		switch current, exists := tx.Get(key); {
-		case value == nil && !exists:
-			continue
-		case value == nil:
-			a.Deleted = append(a.Deleted, key)
-		case !exists:
-			a.Created = append(a.Created, key)
-		case !bytes.Equal(current.Value, value):
-			a.Updated = append(a.Updated, key)
-		default:
-			a.Unchanged++
-			continue
-		}
-		size += len(key) + len(value)
-		switch {
-		case size > client.MaxRecordBytes:
-			return nil, errOneBatch
-		case f.dryRun:
-		case value == nil:
-			tx.Delete(key)
-		default:
-			tx.Put(key, value)
-		}
+// sidecars returns nil if the address is empty.
+func (r *remote) sidecars(address string) *fileapply.Sidecars {
+	if address == "" {
+		return nil
 	}
-	return a, nil
+	s := &fileapply.Sidecars{Address: address, Lookup: r.env.LookupHost, Dial: r.env.Dial}
+	if s.Lookup == nil {
+		s.Lookup = net.DefaultResolver.LookupHost
+	}
+	return s
 }
 
-// String lists the differences, and ends with a summary.
-func (a *applied) String() string {
-	var b strings.Builder
-	list := func(format string, keys []string) {
-		for _, key := range keys {
-			fmt.Fprintf(&b, format, program.QuoteText([]byte(key), true))
-		}
+func (r *remote) applyForever(ctx context.Context, f applyFlags) error {
+	listener, err := r.listenForHealth(ctx, f.health)
+	if err != nil {
+		return err
 	}
-	list("create  %s\n", a.Created)
-	list("update  %s\n", a.Updated)
-	list("delete  %s\n", a.Deleted)
-	list("keep    %s (no file can represent it)\n", a.Kept)
-	fmt.Fprintf(&b, "%d created, %d updated, %d deleted, %d unchanged", len(a.Created), len(a.Updated), len(a.Deleted), a.Unchanged)
-	if a.DryRun {
-		b.WriteString(" (dry run: nothing was written)")
+	if listener != nil {
+		defer listener.Close()
 	}
-	return b.String() + "\n"
+	r.env.IgnoreSIGPIPE()
+	w := &fileapply.Watcher{
+		Options: f.Options, Sidecars: r.sidecars(f.wait), Log: r.logger(*f.output, slog.LevelInfo),
+		Open: func(ctx context.Context) (*client.Table, error) {
+			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{Prefix: f.Prefix, IdleTimeout: r.timeout})
+		},
+	}
+	return w.Run(ctx, listener)
 }

@@ -1,14 +1,19 @@
 package remote
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
@@ -50,9 +55,9 @@ func TestApplyWritesOnlyDifferences(t *testing.T) {
 			records     int
 		}{
 			{"--prune --dry-run", changes + "delete  f/gone\n" + keep + "1 created, 1 updated, 1 deleted, 1 unchanged (dry run: nothing was written)\n", 5},
-			{"", changes + "1 created, 1 updated, 0 deleted, 1 unchanged\n", 7},
-			{"--prune", "delete  f/gone\n" + keep + "0 created, 0 updated, 1 deleted, 3 unchanged\n", 8},
-			{"--prune", keep + "0 created, 0 updated, 0 deleted, 3 unchanged\n", 8},
+			{"", changes + "1 created, 1 updated, 0 deleted, 1 unchanged\n", 8},
+			{"--prune", "delete  f/gone\n" + keep + "0 created, 0 updated, 1 deleted, 3 unchanged\n", 10},
+			{"--prune", keep + "0 created, 0 updated, 0 deleted, 3 unchanged\n", 10},
 		} {
 			got := printed(t, q, "", append([]string{"apply", dir, "--prefix", "f"}, strings.Fields(step.flags)...)...)
 			if records := strings.Count(printed(t, q, "", "read"), "\n"); got != step.want || records != step.records {
@@ -73,6 +78,15 @@ func TestApplyRefusesWithNothingWritten(t *testing.T) {
 		for _, test := range []struct{ args, says string }{
 			{one, "--prefix is missing"},
 			{one + " --prefix= --prune", "--prune needs a --prefix"},
+			{one + " --prefix f/ --exit-code", "--exit-code needs --dry-run"},
+			{one + " --prefix f/ --health :1", "--health needs --watch"},
+			{one + " --prefix f/ --dry-run --watch", "cannot be combined"},
+			{one + " --prefix f/ --wait sidecars", "expected the HOST:PORT"},
+			{one + " --prefix f/ --exclude [", "expected a pattern"},
+			{one + " --prefix f/ --include **/x", "** is not supported"},
+			{one + " --prefix f/ --watch --prune", "needs a directory that is replaced atomically"},
+			{one + " --prefix f/ --prune --exclude *", "it has no files"},
+			{directory(t, ".gitkeep=", "d/.env=") + " --prefix f/ --prune --include .*", "it has no files"},
 			{one + "/none --prefix f/", "no such file"},
 			{directory(t, ".git/HEAD=x") + " --prefix f/ --prune", "it has no files"},
 			{directory(t, "a=2", "b="+strings.Repeat("x", 200_000)) + " --prefix f/", "do not fit into one transaction"},
@@ -90,19 +104,121 @@ func TestApplyRefusesWithNothingWritten(t *testing.T) {
 	})
 }
 
-// Each run differs from the first state in another file, so their writes alone would not conflict.
-func TestConcurrentAppliesDoNotMix(t *testing.T) {
+// The runs write different keys, so their writes alone would not conflict.
+func TestConcurrentAppliesLeaveOneTree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := memquorum.Start(t, memquorum.Options{Voters: 3})
-		printed(t, q, "f/0\toff\nf/1\toff\n", "append")
 		var runs sync.WaitGroup
-		for i := range 2 {
-			dir := directory(t, fmt.Sprint(i, "=on"), fmt.Sprint(1-i, "=off"))
-			runs.Go(func() { printed(t, q, "", "apply", dir, "--prefix", "f/") })
+		for i := range 8 {
+			dir := directory(t, fmt.Sprint(i, "=on"))
+			runs.Go(func() { printed(t, q, "", "apply", dir, "--prefix", "f/", "--prune") })
 		}
 		runs.Wait()
-		if got := printed(t, q, "", "list"); strings.Count(got, "on") != 1 {
-			t.Errorf("the keys are %q, want those of one run", got)
+		if got := printed(t, q, "", "list"); strings.Count(got, "\n") != 1 {
+			t.Errorf("the keys are %q, want that of one run", got)
 		}
 	})
+}
+
+func TestApplySelectsFiles(t *testing.T) {
+	checkout := []string{"a=1", ".env=2", ".github/w/ci.yml=2", ".github/w/cd.yml=2", ".git/HEAD=2", "d/.a.swp=2", ".htpasswd=1"}
+	for _, test := range []struct{ stored, flags, want, warns string }{
+		{"", "", ".htpasswd=1 a=1", `skipped 3 files of tools, such as "f/.env"; to apply one, use --include GLOB`},
+		{"", "--include .env --include .github/w/ci.yml --include .git", ".env=2 .github/w/ci.yml=2 .htpasswd=1 a=1", `2 files of tools, such as "f/.github/w/cd.yml"`},
+		{"", "--include .git* --exclude .env --exclude /d/", ".github/w/cd.yml=2 .github/w/ci.yml=2 .htpasswd=1 a=1", ""},
+		{".env=0 .github/w/ci.yml=0 .gitignore=0", "--prune", ".env=2 .github/w/ci.yml=2 .htpasswd=1 a=1", "skipped 2 files"},
+		{"a=0 manual/x=0 x=0", "--prune --exclude .* --exclude a --exclude manual/* --include a", "", "it has no files"},
+		{".env=0 .htpasswd=0 manual/x=0 x=0", "--prune --exclude .* --exclude manual", ".env=0 .htpasswd=0 a=1 manual/x=0", ""},
+		{"a/old=0", "--exclude .*", "a=1 a/old=0", `"f/a" is both a file and a directory`},
+		{"a/old=0 a/old/x=0", "--exclude .* --prune", "a=1", ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1})
+			for pair := range strings.FieldsSeq(test.stored) {
+				name, value, _ := strings.Cut(pair, "=")
+				printed(t, q, "", "put", "f/"+name, value)
+			}
+			code, stderr := runAt(t, q, "", io.Discard, strings.Fields("apply --prefix f/ "+directory(t, checkout...)+" "+test.flags)...)
+			want, wantCode := test.want, 0
+			if want == "" {
+				want, wantCode = test.stored, 1
+			}
+			if got := keysOf(t, q); got != want || code != wantCode || !strings.Contains(stderr, test.warns) || (stderr == "") != (test.warns == "") {
+				t.Errorf("%q: code %d, keys %q and %q; want %q and %q", test.flags, code, got, stderr, want, test.warns)
+			}
+		})
+	}
+}
+
+// keysOf returns the keys below f/ as PATH=DATA.
+func keysOf(t *testing.T, q *memquorum.Quorum) string {
+	t.Helper()
+	return strings.TrimSpace(strings.NewReplacer("f/", "", "\t", "=", "\n", " ").Replace(printed(t, q, "", "list", "f/")))
+}
+
+func TestExitCodeReportsDrift(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		printed(t, q, "f/a\t1\nf/manual\t1\n", "append")
+		for flag, want := range map[string]int{"--prune": 5, "--prune=false": 0} {
+			if code, stderr := runAt(t, q, "", io.Discard, "apply", directory(t, "a=1"), "--prefix=f/", "--dry-run", "--exit-code", flag); code != want {
+				t.Errorf("%s: code %d, want %d: %s", flag, code, want, stderr)
+			}
+		}
+	})
+}
+
+func numbered(count int) (files []string) {
+	for i := range count {
+		files = append(files, fmt.Sprintf("%04d=0", i))
+	}
+	return files
+}
+
+func TestOneEditCostsTheSameAmongMoreFiles(t *testing.T) {
+	cost := func(count int) (size int) {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1})
+			files := numbered(count)
+			printed(t, q, "", "apply", directory(t, files...), "--prefix=f/", "--prune")
+			before := len(printed(t, q, "", "read", "-o", "json"))
+			printed(t, q, "", "apply", directory(t, append(files, "0000=1")...), "--prefix=f/", "--prune")
+			size = len(printed(t, q, "", "read", "-o", "json")) - before
+		})
+		return size
+	}
+	const longerOffsets = 10
+	if few, many := cost(20), cost(200); few == 0 || many > few+longerOffsets {
+		t.Errorf("an edit adds %d bytes among 20 files, and %d among 200", few, many)
+	}
+}
+
+// Only the marker is a condition, so not even writes to the keys that apply changes hold it up.
+func TestOnlyTheMarkerRejectsApply(t *testing.T) {
+	for key, says := range map[string]string{"other": "", "f/a": "", "f/..apply": "the leader has rejected the transaction"} {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1})
+			table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(t.Context(), q.Addresses(config.Client), client.TableOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer table.Close()
+			ctx, stop := context.WithCancel(t.Context())
+			var writers sync.WaitGroup
+			for range 8 {
+				writers.Go(func() {
+					for ctx.Err() == nil {
+						_, _ = table.Delete(ctx, key)
+					}
+				})
+				time.Sleep(500 * time.Microsecond)
+			}
+			code, stderr := runAt(t, q, "", io.Discard, "apply", directory(t, "a=1"), "--prefix=f/", "--timeout=300ms")
+			stop()
+			writers.Wait()
+			if (code == 0) != (says == "") || !strings.Contains(stderr, says) {
+				t.Errorf("beside writes to %s: code %d, %s", key, code, stderr)
+			}
+		})
+	}
 }

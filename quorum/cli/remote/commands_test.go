@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"io"
+	"net"
 	"strings"
 	"testing"
 
@@ -23,6 +24,16 @@ func runUntil(ctx context.Context, q *memquorum.Quorum, stdin string, stdout io.
 	var stderr strings.Builder
 	env := &Env{
 		Args: args, Stdin: strings.NewReader(stdin), Stdout: stdout, Stderr: &stderr, FS: vfs.OS, Dial: q.Net.Dial, Listen: q.Net.Listen,
+		LookupHost: func(_ context.Context, host string) ([]string, error) { // "ips.1.2" has the addresses 127.0.0.1 and 127.0.0.2
+			var ips []string
+			for _, last := range strings.Split(host, ".")[1:] {
+				ips = append(ips, "127.0.0."+last)
+			}
+			if len(ips) == 0 {
+				return nil, &net.DNSError{Err: "no such host", Name: host}
+			}
+			return ips, nil
+		},
 		LookupEnv: func(name string) (string, bool) {
 			return strings.Join(q.Addresses(config.Client), ","), name == program.EnvServer
 		},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"runtime/debug"
 
@@ -23,6 +22,7 @@ const sidecarGCPercent = 40
 type syncFlags struct {
 	once              bool
 	health, notifyURL string
+	require           []string
 	output            *program.Output
 }
 
@@ -33,7 +33,7 @@ func newSync(e *Env) *cobra.Command {
 		Short: "Keep the keys below a prefix as files",
 		Long: `Keep the keys below PREFIX as files in DIR, laid out like a mounted ConfigMap. The files stay through any outage. With
 -o json the log is JSON.`,
-		Example: `  quorum sync flags/ ./files --health :8081 --bootstrap-server 127.0.0.1:9092
+		Example: `  quorum sync flags/ ./files --require flags.json --health :8081 --bootstrap-server 127.0.0.1:9092
   quorum sync flags/ ./files --once --bootstrap-server 127.0.0.1:9092`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 2 {
@@ -47,6 +47,7 @@ func newSync(e *Env) *cobra.Command {
 	cmd.Flags().BoolVar(&f.once, "once", false, "write the files and exit")
 	cmd.Flags().StringVar(&f.health, "health", "", "HOST:PORT at which to serve /readyz, /livez and /metrics")
 	cmd.Flags().StringVar(&f.notifyURL, "notify-url", "", "URL to POST to after each change, with retries")
+	cmd.Flags().StringArrayVar(&f.require, "require", nil, "write no state that lacks this `FILE`; may be repeated")
 	f.output = program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if _, set := e.LookupEnv("GOGC"); !set {
@@ -61,11 +62,9 @@ func newSync(e *Env) *cobra.Command {
 		if f.once {
 			return r.syncOnce(cmd.Context(), o, *f.output)
 		}
-		var listener net.Listener
-		if f.health != "" {
-			if listener, err = e.Listen(cmd.Context(), "tcp", f.health); err != nil {
-				return fmt.Errorf("--health %s: %w", f.health, err)
-			}
+		listener, err := r.listenForHealth(cmd.Context(), f.health)
+		if err != nil {
+			return err
 		}
 		e.IgnoreSIGPIPE()
 		filesync.Run(cmd.Context(), o, listener)
@@ -75,6 +74,11 @@ func newSync(e *Env) *cobra.Command {
 }
 
 func (f *syncFlags) check() error {
+	for _, name := range f.require {
+		if err := keyfiles.CheckPath(name); err != nil {
+			return fmt.Errorf("--require %q: %w; expected a path within DIR, such as routes.yaml", name, err)
+		}
+	}
 	u, err := url.Parse(f.notifyURL)
 	switch {
 	case f.notifyURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
@@ -86,16 +90,13 @@ func (f *syncFlags) check() error {
 }
 
 func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) filesync.Options {
-	logging := &slog.HandlerOptions{}
+	level := slog.LevelInfo
 	if f.once {
-		logging.Level = slog.LevelWarn
-	}
-	var handler slog.Handler = slog.NewTextHandler(r.env.Stderr, logging)
-	if *f.output == program.AsJSON {
-		handler = slog.NewJSONHandler(r.env.Stderr, logging)
+		level = slog.LevelWarn
 	}
 	return filesync.Options{
-		Prefix: prefix, Dir: dir, NotifyURL: f.notifyURL, Dial: r.env.Dial, Timeout: r.timeout, Log: slog.New(handler),
+		Prefix: prefix, Dir: dir, Require: f.require, NotifyURL: f.notifyURL, Dial: r.env.Dial, Timeout: r.timeout,
+		Log: r.logger(*f.output, level),
 		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
 			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
 				Prefix: prefix, IdleTimeout: r.timeout, AllowStale: !f.once || r.allowsStale(), NotBefore: notBefore,

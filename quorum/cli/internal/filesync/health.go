@@ -1,14 +1,17 @@
 package filesync
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/promtext"
 )
 
 var (
@@ -19,19 +22,34 @@ var (
 
 // health is what the HTTP endpoints show.
 type health struct {
+	prefix string
+	// behind gets a value when a caller waits for a later offset than the files have. One request to the leader serves all
+	// callers, so its capacity is 1.
+	behind chan struct{}
+
 	mu    sync.Mutex
 	state state
 }
 
 type state struct {
 	Result
-	// problem is why the process is not ready. An outage of the quorum is no such reason, or it would take all Pods that
+	// notReady is why the process is not ready. An outage of the quorum is no such reason, or it would take all Pods that
 	// have this sidecar out of their Services.
-	problem     error
+	notReady    error
 	lastContact time.Time // before the first contact, the start of the process
 
-	changes, writeErrors, notifyErrors int
+	writeErr, repairErr, notifyErr, contactErr error // the last attempt's
+
+	// announcements counts the states that the program must be told about, and confirmed those that it has accepted. Both stay 0
+	// without a --notify-url.
+	announcements, confirmed int
+	accepted                 keyfiles.Origin // of the files at the start of the last successful notification
+
+	changes, writeErrors, notifyErrors uint64
 }
+
+// rejection returns why the program does not use the current keys.
+func (s state) rejection() error { return cmp.Or(s.writeErr, s.repairErr, s.notifyErr) }
 
 func (h *health) get() state {
 	h.mu.Lock()
@@ -39,73 +57,61 @@ func (h *health) get() state {
 	return h.state
 }
 
-func (h *health) wrote(result Result, err error) {
+func (h *health) update(modify func(*state)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.state.Result, h.state.problem = result, err
-	h.state.changes += count(result.Changed)
-	h.state.writeErrors += count(err != nil)
+	modify(&h.state)
 }
 
-// contacted records the time of the last contact, unless it is unknown, and returns its age.
-func (h *health) contacted(at time.Time) time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !at.IsZero() {
-		h.state.lastContact = at
-	}
-	return time.Since(h.state.lastContact)
+func (h *health) endpoints() healthport.Endpoints {
+	return healthport.Endpoints{Metrics: h.writeMetrics, Ready: h.ready, StatusPath: StatusPath, Status: h.status}
 }
 
-func (h *health) notifyFailed() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.state.notifyErrors++
-}
-
-// serve answers HTTP requests until ctx ends.
-func (h *health) serve(ctx context.Context, listener net.Listener, log *slog.Logger) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", h.serveReadiness)
-	mux.HandleFunc("GET /metrics", h.serveMetrics)
-	s := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: time.Minute}
-	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-	if err := s.Serve(listener); ctx.Err() == nil {
-		log.Error("Stopped serving readiness and metrics", "err", err)
-	}
-}
-
-func (h *health) serveReadiness(w http.ResponseWriter, _ *http.Request) {
+func (h *health) ready() (string, error) {
 	s := h.get()
-	if s.problem != nil {
-		http.Error(w, s.problem.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	fmt.Fprintf(w, "ok; last contact %s ago\n", time.Since(s.lastContact).Round(time.Second))
+	return fmt.Sprintf("ok; last contact %s ago", time.Since(s.lastContact).Round(time.Second)), s.notReady
 }
 
-func (h *health) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+func (h *health) status(r *http.Request) any {
 	s := h.get()
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	metric := func(name, kind, help string, value any) {
-		fmt.Fprintf(w, "# HELP %[1]s %[3]s\n# TYPE %[1]s %[2]s\n%[1]s %[4]v\n", name, kind, help, value)
+	if wanted, _ := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64); wanted > s.Offset {
+		signal(h.behind)
 	}
+	var status Status
+	switch {
+	case s.notReady != nil, s.writeErr != nil, s.repairErr != nil: // the files may be incomplete
+	case s.confirmed == s.announcements:
+		status.Origin = s.Origin
+	default:
+		status.Origin = s.accepted
+	}
+	status.Prefix = h.prefix
+	if problem := cmp.Or(s.rejection(), s.contactErr); problem != nil {
+		status.Problem = problem.Error()
+	}
+	return status
+}
+
+func (h *health) writeMetrics(w *promtext.Writer) {
+	s := h.get()
 	age := time.Since(s.lastContact).Seconds()
-	metric("quorum_sync_last_contact_age_seconds", "gauge", "Time since the last contact with the quorum, or since the start.", age)
-	metric("quorum_sync_ready", "gauge", "1 if /readyz succeeds.", count(s.problem == nil))
-	metric("quorum_sync_stale", "gauge", "1 if the files are from one member's copy.", count(s.Stale))
-	metric("quorum_sync_offset", "gauge", "The files reflect all records before this offset.", s.Offset)
-	metric("quorum_sync_files", "gauge", "Files in the directory.", s.Files)
-	metric("quorum_sync_skipped_keys", "gauge", "Keys that no file can represent.", s.Skipped)
-	metric("quorum_sync_changes_total", "counter", "Updates of the files.", s.changes)
-	metric("quorum_sync_write_errors_total", "counter", "Failed or refused updates.", s.writeErrors)
-	metric("quorum_sync_notify_errors_total", "counter", "Failed requests to --notify-url.", s.notifyErrors)
+	rejected := s.rejection() != nil
+	w.Gauge("quorum_sync_last_contact_age_seconds", "Time since the last contact with the quorum, or since the start.", age)
+	w.Gauge("quorum_sync_ready", "1 if /readyz succeeds.", promtext.Bool(s.notReady == nil))
+	w.Gauge("quorum_sync_rejected", "1 while the current keys are not written, or the program rejects them.", promtext.Bool(rejected))
+	w.Gauge("quorum_sync_stale", "1 if the files are from one member's copy.", promtext.Bool(s.Stale))
+	w.Gauge("quorum_sync_offset", "The files reflect all records before this offset.", float64(s.Offset))
+	w.Gauge("quorum_sync_files", "Files in the directory.", float64(s.Files))
+	w.Gauge("quorum_sync_skipped_keys", "Keys that no file can represent.", float64(s.Skipped))
+	w.Counter("quorum_sync_changes_total", "Updates of the files.", s.changes)
+	w.Counter("quorum_sync_write_errors_total", "Failed or refused updates.", s.writeErrors)
+	w.Counter("quorum_sync_notify_errors_total", "Failed requests to --notify-url.", s.notifyErrors)
 }
 
-func count(is bool) int {
-	if is {
-		return 1
+// signal sends to a channel unless it is full.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
-	return 0
 }

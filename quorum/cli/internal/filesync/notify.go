@@ -4,34 +4,37 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
+// The pause after a notification. The minimum bounds how often the program reloads.
 const (
-	notifyBackoffMin = 100 * time.Millisecond
-	notifyBackoffMax = 5 * time.Second
+	notifyPauseMin = time.Second
+	notifyPauseMax = 5 * time.Second
 )
 
 // notifyEach sends a notification after each change. A program that is slow or down does not delay the files.
-func (s *syncer) notifyEach(ctx context.Context, changes <-chan struct{}) {
+func (s *syncer) notifyEach(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-changes:
+		case <-s.changes:
 			_ = s.notify(ctx) // it fails only when ctx ends
+			sleep.For(ctx, notifyPauseMin)
 		}
 	}
 }
 
-// notify posts to the URL until that succeeds or ctx ends.
+// notify posts to the URL until that succeeds or ctx ends. Another change ends a long pause, because it may be the fix.
 func (s *syncer) notify(ctx context.Context) error {
 	var first error
-	for backoff := notifyBackoffMin; ; backoff = min(2*backoff, notifyBackoffMax) {
-		err := s.post(ctx)
+	for pause := notifyPauseMin; ; pause = min(2*pause, notifyPauseMax) {
+		err := s.announce(ctx)
 		if err == nil {
 			return nil
 		}
@@ -42,9 +45,32 @@ func (s *syncer) notify(ctx context.Context) error {
 			first = err
 			s.Log.Warn("The notification failed; retrying", "err", err)
 		}
-		s.health.notifyFailed()
-		sleep.For(ctx, backoff)
+		sleep.For(ctx, notifyPauseMin)
+		select {
+		case <-ctx.Done():
+		case <-s.changes:
+		case <-time.After(pause - notifyPauseMin):
+		}
 	}
+}
+
+// announce posts once, and records the outcome for the files that were there when it began.
+func (s *syncer) announce(ctx context.Context) error {
+	select {
+	case <-s.changes: // this notification covers it
+	default:
+	}
+	before := s.health.get()
+	err := s.post(ctx)
+	s.health.update(func(now *state) {
+		if err != nil {
+			now.notifyErr = fmt.Errorf("the program has not accepted the files: %w", err)
+			now.notifyErrors++
+			return
+		}
+		now.notifyErr, now.confirmed, now.accepted = nil, before.announcements, before.Origin
+	})
+	return err
 }
 
 func (s *syncer) post(ctx context.Context) error {

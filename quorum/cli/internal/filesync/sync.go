@@ -1,28 +1,36 @@
 // Package filesync implements `quorum sync`: it follows a client.Table, and writes each state to a keyfiles.Dir. sync.go has
-// the loop, health.go the HTTP endpoints, and notify.go the requests that follow a change.
+// the loop, health.go the HTTP endpoints, status.go what `apply --wait` asks for, and notify.go the requests that follow a change.
 //
 // Do not rely on this package: it may change with any release.
 package filesync
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
-const retryInterval = time.Second
+const (
+	retryInterval  = time.Second
+	repairInterval = 30 * time.Second
+)
 
 // Options configure Run and Once.
 type Options struct {
 	Prefix string
 	Dir    *keyfiles.Dir
+	// Require has the paths that every state must have. Any other state is not written.
+	Require []string
 	// Open loads the keys below the prefix. If it reads one member's copy, that must not be older than notBefore.
 	Open      func(ctx context.Context, notBefore client.Position) (*client.Table, error)
 	NotifyURL string // may be empty
@@ -40,20 +48,56 @@ type Result struct {
 	Stale   bool `json:"stale"`
 }
 
-// syncer is owned by the goroutine that writes the files. The other goroutines share only its health.
+// syncer is owned by the goroutine that writes the files. The other goroutines share only its health and its changes.
 type syncer struct {
 	Options
-	health  *health
-	skipped map[string]error  // the keys that the last write skipped
-	logged  map[string]string // for each warning, the error that it was last logged with
+	health   *health
+	changes  chan struct{}     // changes during a notification need only one more, so its capacity is 1
+	skipped  map[string]error  // the keys that the last write skipped
+	logged   map[string]string // for each warning, the error that it was last logged with
+	verified time.Time         // when the files were last compared with the disk
 }
 
 func newSyncer(o Options) *syncer {
-	h := &health{state: state{Result: Result{Origin: o.Dir.Origin(), Files: o.Dir.Len()}, lastContact: time.Now()}}
-	if !o.Dir.Written() {
-		h.state.problem = errNotWritten
+	s := &syncer{
+		Options: o, health: &health{prefix: o.Prefix, behind: make(chan struct{}, 1)},
+		changes: make(chan struct{}, 1), logged: map[string]string{}, verified: time.Now(),
 	}
-	return &syncer{Options: o, health: h, logged: map[string]string{}}
+	s.health.state = state{Result: Result{Origin: o.Dir.Origin(), Files: o.Dir.Len()}, notReady: s.readiness(nil), lastContact: time.Now()}
+	if o.NotifyURL != "" {
+		s.health.state.announcements = 1 // an earlier process may have been killed between a change and its notification
+	}
+	if s.hasOtherPrefix() {
+		o.Log.Warn("Replacing the files of another prefix; use one directory for each prefix", "prefix", o.Dir.Origin().Prefix)
+	}
+	return s
+}
+
+func (s *syncer) hasOtherPrefix() bool {
+	stored := s.Dir.Origin().Prefix
+	return stored != "" && stored != s.Prefix
+}
+
+// readiness returns why the process is not ready after a write with this result. With Require it stays ready once the
+// directory has a valid state, so that no change of the keys takes all Pods out of service.
+func (s *syncer) readiness(writeErr error) error {
+	usable := s.Dir.Written() && !s.hasOtherPrefix() && s.checkRequired(s.Dir.Has) == nil
+	switch {
+	case !usable:
+		return cmp.Or(writeErr, errNotWritten)
+	case len(s.Require) > 0:
+		return nil
+	}
+	return writeErr
+}
+
+func (s *syncer) checkRequired(has func(name string) bool) error {
+	for _, name := range s.Require {
+		if !has(name) {
+			return fmt.Errorf("the required file %q is missing: apply it to the prefix %q", name, s.Prefix)
+		}
+	}
+	return nil
 }
 
 // Once writes the files and sends the notification.
@@ -84,19 +128,20 @@ func Run(ctx context.Context, o Options, listener net.Listener) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	if listener != nil {
-		background.Go(func() { s.health.serve(ctx, listener, o.Log) })
+		background.Go(func() { healthport.Serve(ctx, listener, o.Log, s.health.endpoints()) })
 	}
-	changes := make(chan struct{}, 1) // changes during a notification need only one more
 	if o.NotifyURL != "" {
-		background.Go(func() { s.notifyEach(ctx, changes) })
+		background.Go(func() { s.notifyEach(ctx) })
 	}
 	for ctx.Err() == nil {
 		table, err := s.open(ctx)
 		if err == nil {
-			s.follow(ctx, table, changes)
+			s.follow(ctx, table)
 			table.Close()
 		} else if ctx.Err() == nil {
 			s.warn("Cannot load the keys; keeping the files", err)
+			s.health.update(func(now *state) { now.contactErr = err })
+			s.repairIfDue()
 			sleep.For(ctx, retryInterval)
 		}
 	}
@@ -107,13 +152,16 @@ func (s *syncer) open(ctx context.Context) (*client.Table, error) {
 	return s.Open(ctx, client.Position{ClusterID: origin.ClusterID, Offset: origin.Offset})
 }
 
-func (s *syncer) follow(ctx context.Context, table *client.Table, changes chan<- struct{}) {
+func (s *syncer) follow(ctx context.Context, table *client.Table) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { s.catchUpOnRequest(ctx, table) })
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	var previous client.TableView
 	var writeErr error
 	due := true        // the files must be written even if no key has changed
-	announced := false // an earlier process may have been killed between a change and its notification
+	announced := false // the program has been told about a complete state
 	for {
 		view := table.View()
 		if due || differs(view, previous) {
@@ -121,14 +169,14 @@ func (s *syncer) follow(ctx context.Context, table *client.Table, changes chan<-
 			result, writeErr = s.write(view)
 			s.warn("Cannot update the files", writeErr)
 			if result.Changed || writeErr == nil && !announced {
-				announced = writeErr == nil // after an error, the retry completes the files without changing them
-				select {
-				case changes <- struct{}{}:
-				default:
-				}
+				announced = writeErr == nil
+				signal(s.changes)
 			}
+		} else if writeErr == nil {
+			s.health.update(func(now *state) { now.Offset = view.Status.Offset })
 		}
 		s.noteContact(view.Status)
+		s.repairIfDue()
 		previous = view
 		select {
 		case <-ctx.Done():
@@ -137,6 +185,19 @@ func (s *syncer) follow(ctx context.Context, table *client.Table, changes chan<-
 			due = false
 		case <-tick.C:
 			due = writeErr != nil
+		}
+	}
+}
+
+// catchUpOnRequest brings the table to the end of the log when `apply --wait` finds it behind, at most once a second.
+func (s *syncer) catchUpOnRequest(ctx context.Context, table *client.Table) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.health.behind:
+			_ = table.Sync(ctx) // the caller asks again, and the table's status has any lasting error
+			sleep.For(ctx, retryInterval)
 		}
 	}
 }
@@ -158,17 +219,28 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 	}
 	s.skipped = skipped
 
-	origin := keyfiles.Origin{ClusterID: view.Status.ClusterID, Offset: view.Status.Offset}
+	origin := keyfiles.Origin{Prefix: s.Prefix, ClusterID: view.Status.ClusterID, Offset: view.Status.Offset}
 	result := Result{Skipped: len(skipped), Stale: view.Status.Stale}
-	var err error
-	if len(files) == 0 && s.Dir.Len() > 0 && origin.ClusterID != s.Dir.Origin().ClusterID {
-		err = fmt.Errorf("the files are from cluster %s, and cluster %s has no keys below %q: "+
-			"restore its data, write a key, or start with an empty directory", s.Dir.Origin().ClusterID, origin.ClusterID, s.Prefix)
-	} else {
+	err := s.checkState(files, origin)
+	if err == nil {
 		result.Changed, err = s.Dir.Write(files, origin)
 	}
 	result.Origin, result.Files = s.Dir.Origin(), s.Dir.Len()
-	s.health.wrote(result, err)
+	notReady := s.readiness(err)
+	s.health.update(func(now *state) {
+		now.Result, now.writeErr, now.notReady = result, err, notReady
+		if result.Changed {
+			s.countChange(now)
+		}
+		if err != nil {
+			now.writeErrors++
+		}
+	})
+	var empty error
+	if len(files) == 0 {
+		empty = fmt.Errorf("no key below %q is a file: check the prefix, or apply the files", s.Prefix)
+	}
+	s.warn("The prefix has no keys", empty)
 	if result.Stale {
 		s.warn("No leader responds; using one member's copy", errStale)
 	}
@@ -178,12 +250,55 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 	return result, err
 }
 
+// checkState returns why the files of a state must not replace the current ones.
+func (s *syncer) checkState(files []keyfiles.File, origin keyfiles.Origin) error {
+	previous := s.Dir.Origin()
+	if len(files) == 0 && s.Dir.Len() > 0 && origin.ClusterID != previous.ClusterID {
+		return fmt.Errorf("the files are from cluster %s, and cluster %s has no keys below %q: "+
+			"restore its data, write a key, or start with an empty directory", previous.ClusterID, origin.ClusterID, s.Prefix)
+	}
+	return s.checkRequired(func(name string) bool {
+		return slices.ContainsFunc(files, func(f keyfiles.File) bool { return f.Path == name })
+	})
+}
+
+func (s *syncer) countChange(now *state) {
+	now.changes++
+	if s.NotifyURL != "" {
+		now.announcements++
+	}
+}
+
+// repairIfDue restores the files that another program has edited or deleted. It needs no quorum.
+func (s *syncer) repairIfDue() {
+	if time.Since(s.verified) < repairInterval {
+		return
+	}
+	s.verified = time.Now()
+	repaired, err := s.Dir.Repair()
+	s.warn("Cannot repair the files", err)
+	s.health.update(func(now *state) {
+		now.repairErr = err
+		if repaired {
+			s.countChange(now)
+		}
+	})
+	if repaired {
+		s.Log.Warn("Restored files that another program had changed; mount the directory read-only")
+		signal(s.changes)
+	}
+}
+
 func (s *syncer) noteContact(status client.TableStatus) {
-	age := s.health.contacted(status.LastContact)
+	lastContact := status.LastContact
+	if lastContact.IsZero() {
+		lastContact = s.health.get().lastContact
+	}
 	err := status.Err
-	if err == nil && age > max(s.Timeout, 3*time.Second) {
+	if err == nil && time.Since(lastContact) > max(s.Timeout, 3*time.Second) {
 		err = errNoContact
 	}
+	s.health.update(func(now *state) { now.lastContact, now.contactErr = lastContact, err })
 	if s.warn("Cannot follow the quorum; keeping the files", err) {
 		s.Log.Info("Following the quorum again")
 	}

@@ -1,6 +1,7 @@
 package keyfiles
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -19,9 +21,12 @@ const (
 	dataLink      = "..data"  // links to the current version
 	ownPrefix     = "..sync"  // all other entries start with it
 	versionPrefix = "..sync_" // a version: ..sync_RANDOM_CHECKSUM
+	listSuffix    = ".list"   // after a version's name: its paths
+	strayPrefix   = "..sync.stray_"
 	originFile    = "..sync.origin"
 	lockFile      = "..sync.lock"
 	spareDir      = "..sync.spare"
+	oldDir        = "..sync.old" // a version while it is being removed
 	tempFile      = "..sync.tmp"
 )
 
@@ -32,6 +37,7 @@ const recycleAbove = 1000
 
 // Origin is the state of a quorum that the files show.
 type Origin struct {
+	Prefix    string `json:"prefix"` // empty if 0.4.0 wrote the files
 	ClusterID string `json:"clusterId"`
 	Offset    int64  `json:"offset"`
 }
@@ -39,7 +45,8 @@ type Origin struct {
 // Dir is a directory in the layout of a mounted ConfigMap. These invariants hold wherever the process is killed:
 //
 //   - ..data links to a complete version, or does not exist yet.
-//   - The files below a version's name never change, and the name is not used again. It disappears once it is replaced.
+//   - The files below a version's name never change, and the name is not used again. Once the version is replaced,
+//     its name disappears before any of its files.
 //   - The stored origin is not older than the files.
 //
 // Nothing is synced to disk, which would delay every change. After a power failure, the checksum in the version's name tells
@@ -48,11 +55,11 @@ type Dir struct {
 	root    *os.Root
 	lock    io.Closer
 	origin  Origin
-	current *version // the target of ..data; nil if there is none, or if its files are damaged
+	current *version // the target of ..data; nil if there is none
 	spare   *version // nil, or a subset of the current files from which the next version is built
 }
 
-// Open creates or opens a directory, and locks it. It fails if the directory has entries that a Dir did not create.
+// Open creates or opens a directory, and locks it. It fails if the directory has entries, unless a Dir has used it before.
 func Open(name string) (*Dir, error) {
 	if err := os.MkdirAll(name, 0o755); err != nil { //nolint:gosec // for programs of other users
 		return nil, err
@@ -74,8 +81,9 @@ func (d *Dir) load() error {
 	if err != nil {
 		return err
 	}
+	usedBefore := slices.ContainsFunc(entries, d.owns)
 	for _, e := range entries {
-		if !d.owns(e) && e.Name() != "lost+found" {
+		if !usedBefore && e.Name() != "lost+found" {
 			return fmt.Errorf("it contains %q, which quorum sync did not create: use an empty directory", e.Name())
 		}
 	}
@@ -91,14 +99,16 @@ func (d *Dir) load() error {
 		_ = json.Unmarshal(text, &d.origin) // a power failure may have emptied it
 	}
 	name, _ := d.root.Readlink(dataLink)
-	if name == "" {
+	if !strings.HasPrefix(name, versionPrefix) {
 		return nil
 	}
-	files, err := readTree(d.root, name)
-	if err == nil && strings.HasSuffix(name, checksum(files)) {
-		d.current = &version{root: d.root, name: name, files: contentsOf(files)}
-		return d.tidy(nil)
+	if d.current = loadVersion(d.root, name); d.current.damaged {
+		return nil
 	}
+	if _, err := d.root.Lstat(name + listSuffix); err != nil {
+		_ = storeList(d.root, name, d.current.files.sorted()) // without it, the next start only takes strays for damage
+	}
+	_, _ = d.tidy(nil) // the first Write repeats it, and reports a failure
 	return nil
 }
 
@@ -129,14 +139,23 @@ func (d *Dir) Close() {
 func (d *Dir) Origin() Origin { return d.origin }
 
 // Written reports whether the directory has an intact version, which may have no files.
-func (d *Dir) Written() bool { return d.current != nil }
+func (d *Dir) Written() bool { return d.current != nil && !d.current.damaged }
 
 // Len returns the number of files.
 func (d *Dir) Len() int {
-	if d.current == nil {
+	if !d.Written() {
 		return 0
 	}
 	return len(d.current.files)
+}
+
+// Has reports whether the directory has a file.
+func (d *Dir) Has(name string) bool {
+	if !d.Written() {
+		return false
+	}
+	_, exists := d.current.files[name]
+	return exists
 }
 
 // Write replaces all files atomically, and reports whether they changed. It can fail after they have changed. The files must
@@ -150,25 +169,38 @@ func (d *Dir) Write(files []File, origin Origin) (changed bool, err error) {
 		return false, err
 	}
 	wanted := contentsOf(files)
-	if d.current != nil && d.Len() == len(wanted) && d.current.files.lacks(wanted) == 0 {
-		d.current.files = wanted // share the caller's memory
-		return false, errors.Join(d.storeOrigin(origin), d.tidy(nil))
+	if !d.Written() {
+		return d.swap(files, wanted, origin, nil)
 	}
+	if d.Len() != len(wanted) || d.current.files.lacks(wanted) > 0 {
+		return d.swap(files, wanted, origin, d.current)
+	}
+	d.current.files = wanted // share the caller's memory
+	relinked, err := d.tidy(nil)
+	return relinked, errors.Join(d.storeOrigin(origin), err)
+}
+
+// swap replaces the current version by a new one, which shares the unchanged files of source. That may be nil.
+func (d *Dir) swap(files []File, wanted contents, origin Origin, source *version) (changed bool, err error) {
 	name := fmt.Sprint(versionPrefix, rand.Uint64(), checksum(files))
-	next, err := d.publish(name, wanted, origin)
+	var next *version
+	if err = storeList(d.root, name, files); err == nil {
+		next, err = d.publish(name, wanted, origin, source)
+	}
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		err = fmt.Errorf("%s: %w", d.root.Name(), failed.Err) // without the version's name, so that a retry has the same error
 	}
 	if err != nil {
-		return false, errors.Join(err, d.root.RemoveAll(name))
+		return false, errors.Join(err, d.root.RemoveAll(name), d.root.RemoveAll(name+listSuffix))
 	}
 	replaced := d.current
 	d.current = next
-	return true, d.tidy(replaced)
+	_, err = d.tidy(replaced)
+	return true, err
 }
 
 // publish builds a version, from the spare if there is one, and points ..data to it.
-func (d *Dir) publish(name string, wanted contents, origin Origin) (next *version, err error) {
+func (d *Dir) publish(name string, wanted contents, origin Origin, source *version) (next *version, err error) {
 	next, d.spare = d.spare, nil
 	if next == nil || next.rename(name) != nil {
 		next, err = newVersion(d.root, name)
@@ -176,7 +208,7 @@ func (d *Dir) publish(name string, wanted contents, origin Origin) (next *versio
 	if err != nil {
 		return nil, err
 	}
-	if err := next.fill(wanted, d.current); err != nil {
+	if err := next.fill(wanted, source); err != nil {
 		return nil, err
 	}
 	if err := d.storeOrigin(origin); err != nil {
@@ -213,56 +245,94 @@ func (d *Dir) replace(name string, createTemp func() error) error {
 
 // tidy makes the top-level links match the files, and then disposes of all other versions. That must happen last, but at
 // once: a program that watches a single file reads it again when the old file is removed.
-func (d *Dir) tidy(replaced *version) error {
+// It reports whether it has changed a link. replaced may be nil.
+func (d *Dir) tidy(replaced *version) (relinked bool, err error) {
 	entries, err := d.entries()
 	if err != nil {
+		return false, err
+	}
+	relinked, err = d.updateLinks(entries, cmp.Or(replaced, d.current).files)
+	if replaced != nil {
+		err = errors.Join(err, d.retire(replaced))
+	}
+	err = errors.Join(err, d.removeLeftovers(entries))
+	if d.spare == nil && d.Len() > recycleAbove && err == nil {
+		d.makeSpare()
+	}
+	return relinked, err
+}
+
+// updateLinks gives each top-level name of the current version its link, and removes the other links. The previous files are
+// those for which the directory had links so far. It reports whether it has created a link.
+func (d *Dir) updateLinks(entries []fs.DirEntry, previous contents) (created bool, err error) {
+	missing := d.current.files.topNames()
+	for _, e := range entries {
+		name := e.Name()
+		_, wasFile := previous[name]
+		edited := wasFile && e.Type().IsRegular() // an editor has saved over the link
+		switch {
+		case missing[name] && e.Type() == fs.ModeSymlink:
+			delete(missing, name)
+		case missing[name] && !edited:
+			err = errors.Join(err, d.setAside(name))
+		case edited, !strings.HasPrefix(name, "..") && d.owns(e):
+			err = errors.Join(err, d.root.Remove(name))
+		}
+	}
+	for name := range missing {
+		failed := d.root.Symlink(filepath.Join(dataLink, name), name)
+		created = created || failed == nil
+		err = cmp.Or(err, failed)
+	}
+	return created, err
+}
+
+// retire takes its name from a replaced version, so that a reader finds it whole or not at all. The version then becomes the
+// spare, or a leftover.
+func (d *Dir) retire(replaced *version) error {
+	if err := d.remove(oldDir); err != nil {
 		return err
 	}
-	err = d.updateLinks(entries)
+	switch err := replaced.rename(oldDir); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	if !d.moveStrays(replaced) {
+		return d.setAsideVersion(replaced)
+	}
 	wanted := d.current.files
-	large := len(wanted) > recycleAbove
-	if large && replaced != nil && replaced.files.lacks(wanted) <= recycleAbove {
-		if replaced.rename(spareDir) == nil && replaced.strip(wanted) == nil {
-			d.spare = replaced
-		}
+	worthRecycling := len(wanted) > recycleAbove && replaced.files.lacks(wanted) <= recycleAbove
+	if worthRecycling && !replaced.damaged && replaced.rename(spareDir) == nil && replaced.strip(wanted) == nil {
+		d.spare = replaced
+	}
+	return nil
+}
+
+// removeLeftovers removes what retire has left, and what a process that was killed may have left.
+func (d *Dir) removeLeftovers(entries []fs.DirEntry) error {
+	err := d.remove(oldDir)
+	if d.spare == nil {
+		err = errors.Join(err, d.remove(spareDir))
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), versionPrefix) && e.Name() != d.current.name {
-			err = errors.Join(err, d.root.RemoveAll(e.Name()))
+		name := e.Name()
+		otherVersion := strings.HasPrefix(name, versionPrefix) && strings.TrimSuffix(name, listSuffix) != d.current.name
+		if otherVersion && d.root.Rename(name, oldDir) == nil { // the replaced version is already gone
+			err = errors.Join(err, d.remove(oldDir))
 		}
-	}
-	if d.spare != nil {
-		return err
-	}
-	err = errors.Join(err, d.root.RemoveAll(spareDir))
-	if large && err == nil {
-		d.makeSpare()
 	}
 	return err
 }
 
-func (d *Dir) updateLinks(entries []fs.DirEntry) error {
-	missing := map[string]bool{}
-	for name := range d.current.files {
-		top, _, _ := strings.Cut(name, "/")
-		missing[top] = true
+// remove removes a directory, or sets it aside if it has files of another user.
+func (d *Dir) remove(name string) error {
+	err := d.root.RemoveAll(name)
+	if errors.Is(err, fs.ErrPermission) {
+		return d.setAside(name)
 	}
-	for _, e := range entries {
-		switch name := e.Name(); {
-		case missing[name] && e.Type() == fs.ModeSymlink:
-			delete(missing, name)
-		case !strings.HasPrefix(name, "..") && d.owns(e):
-			if err := d.root.Remove(name); err != nil {
-				return err
-			}
-		}
-	}
-	for name := range missing {
-		if err := d.root.Symlink(filepath.Join(dataLink, name), name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // makeSpare copies the current version. A failure only makes the next change slower.

@@ -3,6 +3,7 @@
 package keyfiles
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -46,14 +49,15 @@ func filesOf(pairs ...string) (files []File) {
 // wantFiles reads the directory through ..data and through the top-level links, and expects no leftovers.
 func wantFiles(t *testing.T, dir string, pairs ...string) {
 	t.Helper()
-	got, err := Read(dir)
+	tree, err := Read(dir, Selection{})
 	must(t, err)
+	got := tree.Files
 	if diff := cmp.Diff(filesOf(pairs...), got); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	version, err := os.Readlink(filepath.Join(dir, dataLink))
 	must(t, err)
-	expected := map[string]bool{dataLink: true, version: true, lockFile: true, originFile: true, spareDir: len(pairs) > recycleAbove}
+	expected := map[string]bool{dataLink: true, version: true, version + listSuffix: true, lockFile: true, originFile: true, spareDir: len(pairs) > recycleAbove}
 	for _, f := range got {
 		top, _, _ := strings.Cut(f.Path, "/")
 		expected[top] = true
@@ -72,7 +76,7 @@ func wantFiles(t *testing.T, dir string, pairs ...string) {
 
 func write(t testing.TB, d *Dir, offset int64, pairs ...string) bool {
 	t.Helper()
-	changed, err := d.Write(filesOf(pairs...), Origin{"c", offset})
+	changed, err := d.Write(filesOf(pairs...), Origin{"p/", "c", offset})
 	must(t, err)
 	return changed
 }
@@ -184,7 +188,7 @@ func TestOpenContinuesAfterAKill(t *testing.T) {
 	must(t, os.Symlink(dataLink+"/deleted", filepath.Join(dir, "deleted")))
 	must(t, os.Remove(filepath.Join(dir, "a")))
 	d = open(t, dir)
-	if _, err := os.Stat(filepath.Join(dir, "a")); err != nil || !d.Written() || d.Origin() != (Origin{"c", 7}) {
+	if _, err := os.Stat(filepath.Join(dir, "a")); err != nil || !d.Written() || d.Origin() != (Origin{"p/", "c", 7}) {
 		t.Errorf("%v, written %t, origin %v", err, d.Written(), d.Origin())
 	}
 	if write(t, d, 8, "a=1", "b/c=2") {
@@ -205,6 +209,140 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 	}
 	write(t, d, 1, "a=1")
 	wantFiles(t, dir, "a=1")
+}
+
+func TestRepair(t *testing.T) {
+	edit := func(name string) error { return os.WriteFile(name, []byte("9"), 0o600) }
+	saveOver := func(name string) error { return errors.Join(edit(name+"~"), os.Rename(name+"~", name)) }
+	for what, damage := range map[string]func(dir string) error{
+		"an edit":               func(dir string) error { return edit(dir + "/a") },
+		"a replaced link":       func(dir string) error { return saveOver(dir + "/a") },
+		"a replaced file":       func(dir string) error { return saveOver(dir + "/b/c") },
+		"a deleted link":        func(dir string) error { return os.Remove(dir + "/b") },
+		"a deleted file":        func(dir string) error { return os.Remove(dir + "/b/c") },
+		"a deleted ..data":      func(dir string) error { return os.Remove(dir + "/..data") },
+		"a deleted version":     func(dir string) error { name, _ := filepath.EvalSymlinks(dir + "/..data"); return os.RemoveAll(name) },
+		"the deleted directory": os.RemoveAll,
+	} {
+		t.Run(what, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "files")
+			d := open(t, dir)
+			write(t, d, 1, "a=1", "b/c=1")
+			must(t, damage(dir))
+			for _, want := range []bool{true, false} {
+				if repaired, err := d.Repair(); repaired != want || err != nil {
+					t.Errorf("repaired %t, %v; want %t", repaired, err, want)
+				}
+			}
+			wantFiles(t, dir, "a=1", "b/c=1")
+		})
+	}
+}
+
+// The spare shares its files with the current version, so an edit damages both.
+func TestRepairOfALargeDirectory(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	pairs := []string{"a=1"}
+	for i := range recycleAbove {
+		pairs = append(pairs, fmt.Sprintf("z/%04d=", i))
+	}
+	write(t, d, 1, pairs...)
+	must(t, os.WriteFile(dir+"/z/0000", []byte("9"), 0o600))
+	_, err := d.Repair()
+	must(t, err)
+	wantFiles(t, dir, pairs...)
+	pairs[0] = "a=2"
+	write(t, d, 2, pairs...)
+	wantFiles(t, dir, pairs...)
+}
+
+func TestStraysAreNeverDeleted(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "gone/a=1", "lib/a=1")
+	strays := []string{"cache/x", "lib/cache/x", "lib/x", "gone/x", "taken", "lib/taken"}
+	for _, name := range strays {
+		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte("stray "+name), 0o600))
+	}
+	if repaired, err := d.Repair(); repaired || err != nil {
+		t.Errorf("strays were taken for damage: %v", err)
+	}
+	d.Close()
+	if d = open(t, dir); !d.Written() {
+		t.Error("after a restart, strays were taken for damage")
+	}
+	for i := range int64(3) {
+		write(t, d, i, fmt.Sprint("lib/a=", i), "lib/taken=key", "taken=key")
+	}
+	for name, want := range map[string]string{"cache/x": "stray cache/x", "lib/cache/x": "stray lib/cache/x", "lib/x": "stray lib/x", "lib/taken": "key", "taken": "key"} {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
+			t.Errorf("%s has %q, %v", name, got, err)
+		}
+	}
+	var aside []string
+	must(t, filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
+		if data, _ := os.ReadFile(name); strings.Contains(name, strayPrefix) && !e.IsDir() {
+			aside = append(aside, string(data))
+		}
+		return err
+	}))
+	slices.Sort(aside)
+	if want := []string{"stray gone/x", "stray lib/taken", "stray taken"}; !slices.Equal(aside, want) {
+		t.Errorf("set aside %q, want %q", aside, want)
+	}
+}
+
+func TestADirectoryWithoutAListIsOfAnEarlierRelease(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, ".env=1", "b/c=1")
+	d.Close()
+	must(t, os.Remove(filepath.Join(dir, d.current.name+listSuffix)))
+	if d = open(t, dir); !d.Has(".env") || write(t, d, 2, ".env=1", "b/c=1") {
+		t.Error("the files were not recognized")
+	}
+	write(t, d, 3, "b/d=1")
+	wantFiles(t, dir, "b/d=1")
+}
+
+// The reader follows the manual. Read itself must also return only whole versions.
+func TestAResolvedVersionIsWholeOrGone(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	var files []File
+	for i := range 30 {
+		files = append(files, File{fmt.Sprintf("%02d", i), nil})
+	}
+	_, err := d.Write(files, Origin{})
+	must(t, err)
+	var ended atomic.Bool
+	var readers sync.WaitGroup
+	readers.Go(func() {
+		for !ended.Load() {
+			version, _ := filepath.EvalSymlinks(filepath.Join(dir, dataLink))
+			found, err := os.ReadDir(version)
+			if _, gone := os.Stat(version); err == nil && gone == nil && len(found) != len(files) {
+				t.Errorf("a version that still exists has %d files", len(found))
+			}
+		}
+	})
+	readers.Go(func() {
+		for !ended.Load() {
+			if tree, err := Read(filepath.Join(dir, dataLink), Selection{}); err == nil && len(tree.Files) != len(files) {
+				t.Errorf("Read returned %d files", len(tree.Files))
+			}
+		}
+	})
+	for i := range 100 {
+		files[0].Data = fmt.Append(nil, i)
+		if _, err := d.Write(files, Origin{}); err != nil {
+			t.Error(err)
+		}
+	}
+	ended.Store(true)
+	readers.Wait()
 }
 
 func TestForeignDirectoriesAreRefused(t *testing.T) {
@@ -229,9 +367,9 @@ func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
 	var limit syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
 	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1 << 20, Max: limit.Max}))
-	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"c", 2})
+	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"p/", "c", 2})
 	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
-	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"c", 2})
+	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"p/", "c", 2})
 	if fmt.Sprint(full) != dir+": file too large" || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
 		t.Errorf("errors %v and %v, origin %v", full, tooMany, d.Origin())
 	}
@@ -243,9 +381,10 @@ func TestRead(t *testing.T) {
 		entries string // PATH=DATA or PATH>TARGET
 		want    string // the files, or a part of the error
 	}{
-		"a checkout":            {".git/HEAD=x sub/.git=x .env=1 a/b=2 a.txt=3", ".env=1 a.txt=3 a/b=2"},
+		"a checkout":            {".git/HEAD=x sub/.git=x .env=1 a/b=2 a.txt=3", "a.txt=3 a/b=2"},
 		"links within":          {"d/f=1 g>d/f e>d", "d/f=1 e/f=1 g=1"},
 		"a ConfigMap":           {"..2026_1/a=old ..2026_2/a=new ..data>..2026_2 a>..data/a", "a=new"},
+		"an editor's lock":      {"a=1 .#a>user@host a~=1 #a#=1", "a=1"},
 		"a ConfigMap below":     {"eu/..2026/a=1 eu/..data>..2026 eu/a>..data/a", "eu/a=1"},
 		"an edited copy":        {"..2026/a=old ..data>..2026 a=new", `"a" was added or replaced`},
 		"a link into .git":      {".git/config=token a>.git/config", `"a" leads into .git`},
@@ -267,7 +406,8 @@ func TestRead(t *testing.T) {
 				must(t, os.Symlink(entry[i+1:], file))
 			}
 		}
-		files, err := Read(dir)
+		tree, err := Read(dir, Selection{})
+		files := tree.Files
 		if err != nil && !strings.Contains(err.Error(), test.want) || err == nil && !cmp.Equal(files, filesOf(strings.Fields(test.want)...)) {
 			t.Errorf("%s: got %q and %v, want %s", name, files, err, test.want)
 		}
@@ -288,7 +428,7 @@ func BenchmarkOneChange(b *testing.B) {
 			before := cpuTime(b)
 			for i := int64(0); b.Loop(); i++ {
 				files[0].Data = fmt.Append(nil, i)
-				_, err := d.Write(files, Origin{"c", i})
+				_, err := d.Write(files, Origin{"p/", "c", i})
 				must(b, err)
 			}
 			b.ReportMetric(float64((cpuTime(b)-before).Milliseconds())/float64(b.N), "cpu-ms/op")

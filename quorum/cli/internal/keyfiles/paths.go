@@ -6,6 +6,7 @@ import (
 	"iter"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -43,18 +44,17 @@ func Prefix(given string) string {
 func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, skipped map[string]error) {
 	skipped = map[string]error{}
 	var valid []File
-	directories := map[string]bool{}
+	var names []string
 	for e := range entries {
 		name := strings.TrimPrefix(e.Key, prefix)
-		if err := checkPath(name); err != nil {
+		if err := CheckPath(name); err != nil {
 			skipped[e.Key] = err
 			continue
 		}
 		valid = append(valid, File{name, e.Value})
-		for dir := path.Dir(name); dir != "." && !directories[dir]; dir = path.Dir(dir) {
-			directories[dir] = true
-		}
+		names = append(names, name)
 	}
+	directories := Directories(slices.Values(names))
 	files = valid[:0]
 	for _, f := range valid {
 		if directories[f.Path] {
@@ -66,7 +66,19 @@ func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, s
 	return files, skipped
 }
 
-func checkPath(name string) error {
+// Directories returns the directories above valid paths.
+func Directories(names iter.Seq[string]) map[string]bool {
+	all := map[string]bool{}
+	for name := range names {
+		for dir := path.Dir(name); dir != "." && !all[dir]; dir = path.Dir(dir) {
+			all[dir] = true
+		}
+	}
+	return all
+}
+
+// CheckPath returns why no file can have a path.
+func CheckPath(name string) error {
 	switch {
 	case len(name) > maxPath:
 		return fmt.Errorf("the path is longer than %d bytes", maxPath)

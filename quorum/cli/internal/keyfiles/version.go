@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
+	"path/filepath"
+	"slices"
+	"strings"
 )
 
 // version is a directory with one state of the files. After an error of a method its content is unknown, and it must be
@@ -16,6 +20,8 @@ type version struct {
 	root  *os.Root
 	name  string
 	files contents
+	// damaged is set if the files on disk differ from those that were written. Only their paths are then known.
+	damaged bool
 }
 
 // contents has the data of files by path.
@@ -43,6 +49,50 @@ func (c contents) lacks(wanted contents) int {
 		}
 	}
 	return n
+}
+
+func (c contents) sorted() []File {
+	files := make([]File, 0, len(c))
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		files = append(files, File{name, c[name]})
+	}
+	return files
+}
+
+// topNames returns the first name of each path.
+func (c contents) topNames() map[string]bool {
+	all := map[string]bool{}
+	for name := range c {
+		top, _, _ := strings.Cut(name, "/")
+		all[top] = true
+	}
+	return all
+}
+
+// loadVersion reads the version that an earlier process has published.
+func loadVersion(root *os.Root, name string) *version {
+	v := &version{root: root, name: name, files: contents{}}
+	if list, err := root.ReadFile(name + listSuffix); err == nil {
+		for file := range strings.Lines(string(list)) {
+			file = strings.TrimSuffix(file, "\n")
+			v.files[file], _ = v.readOwn(file, MaxBytes) // the checksum reveals a failure
+		}
+	} else { // 0.4.0 wrote no list
+		tree, _ := walkSource(Source{Dir: filepath.Join(root.Name(), name)}, Selection{Include: Globs{"*"}}, (*treeReader).read)
+		v.files = contentsOf(tree.Files)
+	}
+	v.damaged = !strings.HasSuffix(name, checksum(v.files.sorted()))
+	return v
+}
+
+// storeList records the paths of a version, by which a later process tells its files from strays.
+func storeList(root *os.Root, name string, files []File) error {
+	var list []byte
+	for _, f := range files {
+		list = append(list, f.Path...)
+		list = append(list, '\n')
+	}
+	return createFile(root, name+listSuffix, list)
 }
 
 func newVersion(root *os.Root, name string) (*version, error) {

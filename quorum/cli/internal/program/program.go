@@ -29,7 +29,8 @@ type Env struct {
 	FS             vfs.FS // configuration, data, termination log: every path goes through it
 	Listen         func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
-	Kill           <-chan struct{} // when closed, stop at once as if by SIGKILL; nil in production
+	LookupHost     func(ctx context.Context, host string) ([]string, error) // nil means the system resolver
+	Kill           <-chan struct{}                                          // when closed, stop at once as if by SIGKILL; nil in production
 	// OutliveReaders makes the process ignore SIGPIPE. A command calls it if it must keep running after
 	// its output is closed. Other commands exit on their next write, as `quorum read | head` should. It
 	// may be nil.

@@ -1,4 +1,4 @@
-# Traefik reads its routes from /files, which the sidecar keeps current. Traefik starts when the files are there.
+# Traefik reads its routes from /files, which the sidecar keeps current. Traefik starts when routes.yaml is there.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -8,14 +8,19 @@ spec:
     matchLabels: {app: traefik}
   template:
     metadata:
-      labels: {app: traefik}
+      labels:
+        app: traefik
+        kraft-operator.io/sync: "true" # for the PodMonitor, which scrapes the port "sync"
+        orders-client: "true" # for the NetworkPolicy
     spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       initContainers:
       - name: sync
-        image: registry.example.com/kraft-operator:0.4.0
+        image: registry.example.com/kraft-operator:0.5.0
         restartPolicy: Always
-        command: [/quorum, sync, routes/, /files, "--health=:8081", --command-config=/etc/orders/client.properties]
+        command: [/quorum, sync, routes/, /files, --require=routes.yaml, "--health=:8081", --command-config=/etc/orders/client.properties]
+        ports: [{name: sync, containerPort: 8081}]
+        # There is no readinessProbe, so that no change of the keys takes all Pods out of service.
         startupProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1, failureThreshold: 600}
         volumeMounts: [{name: files, mountPath: /files}, {name: orders, mountPath: /etc/orders}]
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
@@ -31,4 +36,4 @@ spec:
         securityContext: {runAsUser: 1000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:
       - {name: files, emptyDir: {}}
-      - {name: orders, secret: {secretName: orders-user-app}}
+      - {name: orders, secret: {secretName: orders-user-reader}} # a copy; see ../README.md

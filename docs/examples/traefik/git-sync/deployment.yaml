@@ -1,0 +1,34 @@
+# git-sync checks out each commit beside the last one, and swaps the link /git/current. Flux and Argo CD do not see these
+# commits, so alert on this Pod's readiness. To suspend Git, scale the Deployment to 0.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: apply-routes
+spec:
+  replicas: 1 # a prefix has one writer
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: apply-routes}
+  template:
+    metadata:
+      labels: {app: apply-routes, orders-client: "true"}
+    spec:
+      automountServiceAccountToken: false
+      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+      containers:
+      - name: git-sync
+        image: registry.k8s.io/git-sync/git-sync:v4.4.2
+        args: ["--repo=https://git.example.com/edge/routes.git", --ref=main, --root=/git, --link=current, --period=5s, --max-failures=-1]
+        volumeMounts: [{name: git, mountPath: /git}]
+        securityContext: {runAsUser: 65533, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+      - name: apply
+        image: registry.example.com/kraft-operator:0.5.0
+        command: [/quorum, apply, /git/current/routes, --prefix=routes/, --prune, --watch, "--health=:8081"]
+        args: ["--wait=traefik-sync.edge.svc:8081", --command-config=/etc/orders/client.properties]
+        readinessProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1}
+        volumeMounts: [{name: git, mountPath: /git, readOnly: true}, {name: orders, mountPath: /etc/orders}]
+        securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+        resources: {requests: {cpu: 10m, memory: 64Mi}}
+      volumes:
+      - {name: git, emptyDir: {}}
+      - {name: orders, secret: {secretName: orders-user-writer}}

@@ -1,0 +1,130 @@
+// Package fileapply implements `quorum apply`: it writes the files of a directory as keys. plan.go finds the differences,
+// apply.go commits them, wait.go asks the sidecars whether they have arrived, watch.go is the loop of --watch, and
+// report.go has its log and its health.
+//
+// Do not rely on this package: it may change with any release.
+package fileapply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// marker follows the prefix in the key through which concurrent runs exclude each other. No path can have this name.
+const marker = "..apply"
+
+// rejectionsMin is how often a run tries, however short its timeout is.
+const rejectionsMin = 10
+
+// Options describe what to apply.
+type Options struct {
+	Dir, Prefix      string
+	Prune, DryRun    bool
+	Include, Exclude keyfiles.Globs
+	Timeout          time.Duration // for retries after conflicts, and for the sidecars
+}
+
+func (o Options) selection() keyfiles.Selection {
+	return keyfiles.Selection{Include: o.Include, Exclude: o.Exclude}
+}
+
+// Read reads the directory for Apply.
+func (o Options) Read() (keyfiles.Tree, error) { return o.read(o.selection()) }
+
+func (o Options) read(s keyfiles.Selection) (keyfiles.Tree, error) {
+	tree, err := keyfiles.Read(o.Dir, s)
+	if err == nil && o.Prune && !hasData(tree) {
+		err = fmt.Errorf("it has no files, so --prune would delete all keys below %q: is it the right directory?", o.Prefix)
+	}
+	return tree, err
+}
+
+// hasData reports whether a tree has more than files of tools, such as the .gitkeep of an empty directory.
+func hasData(tree keyfiles.Tree) bool {
+	return slices.ContainsFunc(tree.Files, func(f keyfiles.File) bool { return !keyfiles.IsToolFile(f.Path) })
+}
+
+// Apply writes the differences between a tree and the table in one transaction. The table must have all that was committed
+// before the call.
+func (o Options) Apply(ctx context.Context, table *client.Table, tree keyfiles.Tree) (*Result, error) {
+	var result *Result
+	var records int
+	began, rejections := time.Now(), -1
+	offset, err := table.Txn(ctx, func(tx *client.Tx) error {
+		if rejections++; rejections >= rejectionsMin && time.Since(began) > o.Timeout {
+			return fmt.Errorf("the leader has rejected the transaction %d times, so nothing was written: "+
+				"does another apply keep changing %q?", rejections, o.Prefix)
+		}
+		view := table.View() // not older than the transaction's state, so the marker's condition covers it
+		complete, err := o.withStoredToolFiles(tree, view)
+		if err != nil {
+			return err
+		}
+		var changes map[string][]byte
+		result, changes = o.plan(complete, view.List(o.Prefix))
+		result.Origin = keyfiles.Origin{Prefix: o.Prefix, ClusterID: view.Status.ClusterID, Offset: view.Status.Offset}
+		records = len(changes)
+		return o.write(tx, changes)
+	})
+	if rejected, ok := errors.AsType[*client.Error](err); ok && rejected.Code == record.MessageTooLarge {
+		return nil, errOneBatch
+	}
+	if err != nil {
+		return nil, err
+	}
+	if offset >= 0 {
+		result.Offset, result.Origin.Offset = offset, offset+int64(records)
+	}
+	return result, nil
+}
+
+// withStoredToolFiles reads the directory again if a skipped file has a key, which must not go stale or be pruned.
+func (o Options) withStoredToolFiles(tree keyfiles.Tree, view client.TableView) (keyfiles.Tree, error) {
+	s := o.selection()
+	s.Stored = func(name string) bool {
+		for first := range view.List(o.Prefix + name) {
+			if first.Key == o.Prefix+name {
+				return true
+			}
+			break
+		}
+		for range view.List(o.Prefix + name + "/") {
+			return true
+		}
+		return false
+	}
+	if !slices.ContainsFunc(tree.Skipped, s.Stored) {
+		return tree, nil
+	}
+	return o.read(s)
+}
+
+func (o Options) write(tx *client.Tx, changes map[string][]byte) error {
+	size := 0
+	for key, value := range changes {
+		size += len(key) + len(value)
+	}
+	switch {
+	case size > client.MaxRecordBytes:
+		return errOneBatch
+	case o.DryRun, len(changes) == 0:
+		return nil
+	}
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if value := changes[key]; value == nil {
+			tx.Delete(key)
+		} else {
+			tx.Put(key, value)
+		}
+	}
+	tx.Guard(o.Prefix + marker)
+	return nil
+}

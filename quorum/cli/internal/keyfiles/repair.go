@@ -1,0 +1,57 @@
+package keyfiles
+
+import (
+	"bytes"
+	"os"
+	"path"
+	"path/filepath"
+)
+
+// Repair compares the directory with the files that were last written, and restores those that another program has edited or
+// deleted. It reports whether it has changed any.
+func (d *Dir) Repair() (repaired bool, err error) {
+	if !d.Written() {
+		return false, nil
+	}
+	wanted, origin := d.current.files, d.origin
+	if _, err := os.Stat(filepath.Join(d.root.Name(), lockFile)); err != nil { // the whole directory may be gone
+		reopened, err := Open(d.root.Name())
+		if err != nil {
+			return false, err
+		}
+		d.Close()
+		*d = *reopened
+		return d.Write(wanted.sorted(), origin)
+	}
+	intact := d.current.intactFiles()
+	if target, _ := d.root.Readlink(dataLink); target == d.current.name && len(intact) == len(wanted) {
+		return d.tidy(nil)
+	}
+	d.spare = nil // it shares the edited files
+	edited := d.current
+	edited.damaged = true // so that it is not recycled
+	repaired, err = d.swap(wanted.sorted(), wanted, origin, &version{name: edited.name, files: intact})
+	edited.damaged = false // if it is still current, the next call tries again
+	return repaired, err
+}
+
+// intactFiles returns the files that have the expected content on disk.
+func (v *version) intactFiles() contents {
+	intact := make(contents, len(v.files))
+	for name, data := range v.files {
+		if found, ok := v.readOwn(name, len(data)); ok && bytes.Equal(found, data) {
+			intact[name] = data
+		}
+	}
+	return intact
+}
+
+// readOwn reads a file of the version, unless something else has taken its place.
+func (v *version) readOwn(name string, limit int) ([]byte, bool) {
+	name = path.Join(v.name, name)
+	if info, err := v.root.Lstat(name); err != nil || !info.Mode().IsRegular() {
+		return nil, false
+	}
+	data, err := readFile(v.root, name, limit)
+	return data, err == nil
+}

@@ -1,0 +1,64 @@
+package keyfiles
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+)
+
+// toolNames match the files and directories of version control, shells, file managers and editors.
+var toolNames = Globs{".git*", ".hg", ".svn", ".env", ".DS_Store", ".*.sw[l-p]", ".#*", "#*#", "*~"}
+
+// IsToolFile reports whether a path belongs to a tool, and so is not data unless a Selection says otherwise.
+func IsToolFile(name string) bool { return toolNames.Match(name) }
+
+// Selection decides which files Read returns. The zero value selects all but those of tools.
+type Selection struct {
+	Include Globs // files of tools that are data
+	Exclude Globs // takes precedence over everything else
+	// Stored reports whether a path, or a path below it, has a key. Such a file of a tool is selected, because its key would
+	// otherwise go stale. It may be nil.
+	Stored func(name string) bool
+}
+
+// skips reports whether a path is left out because it belongs to a tool.
+func (s Selection) skips(name string) bool {
+	return IsToolFile(name) && !s.Include.Match(name) && (s.Stored == nil || !s.Stored(name))
+}
+
+// Globs are patterns in the syntax of path.Match. As in .gitignore, a pattern with a slash before its end matches a path from
+// the top, any other matches a name at any depth, and a directory's match covers everything below it.
+type Globs []string
+
+// CheckGlob returns why a pattern is not valid.
+func CheckGlob(glob string) error {
+	if _, err := path.Match(glob, ""); err != nil || strings.Trim(glob, "/") == "" {
+		return errors.New("expected a pattern such as *.md or docs/drafts")
+	}
+	if strings.Contains(glob, "**") {
+		return errors.New("** is not supported: a pattern without a slash matches at any depth, and a directory covers its files")
+	}
+	return nil
+}
+
+// Match reports whether a pattern matches a path, or a directory above it.
+func (g Globs) Match(name string) bool {
+	for ; name != "." && name != "/"; name = path.Dir(name) {
+		if slices.ContainsFunc(g, func(glob string) bool { return matches(glob, name) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func matches(glob, name string) bool {
+	glob = strings.TrimSuffix(glob, "/")
+	if strings.Contains(glob, "/") {
+		glob = strings.TrimPrefix(path.Clean(glob), "/")
+	} else {
+		name = path.Base(name)
+	}
+	matched, _ := path.Match(glob, name) // CheckGlob has accepted it
+	return matched
+}

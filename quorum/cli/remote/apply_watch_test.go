@@ -1,0 +1,146 @@
+package remote
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+)
+
+// swap points a link to a new directory, as git-sync does.
+func swap(t *testing.T, link string, files ...string) {
+	t.Helper()
+	if err := errors.Join(os.Symlink(directory(t, files...), link+".new"), os.Rename(link+".new", link)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func startWriter(t *testing.T, q *memquorum.Quorum, dir string, flags ...string) *daemon {
+	return startDaemon(t, q, dir, "127.0.0.1:8082", append([]string{"apply", "--prefix=f/", "--watch"}, flags...)...)
+}
+
+func wantKeysAfter(t *testing.T, q *memquorum.Quorum, wait time.Duration, want string) {
+	t.Helper()
+	time.Sleep(wait)
+	if got := keysOf(t, q); got != want {
+		t.Fatalf("after %s the keys are %q, want %q", wait, got, want)
+	}
+}
+
+func TestWatchAppliesSwapsThroughAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		link := filepath.Join(t.TempDir(), "current")
+		w := startWriter(t, q, filepath.Join(link, "routes"), "--prune")
+		time.Sleep(time.Second)
+		w.serves("/readyz", 503, "no such file")
+		swap(t, link, "routes/a=1", "routes/eu/b=1", "README=")
+		wantKeysAfter(t, q, time.Second, "a=1 eu/b=1")
+		w.serves("/readyz", 200, "ok")
+
+		q.Members[0].Kill()
+		time.Sleep(3 * time.Minute)
+		w.serves("/readyz", 200, "ok") // its directory is applied
+		swap(t, link, "routes/a=2")
+		time.Sleep(10 * time.Minute)
+		w.serves("/readyz", 503, "")
+		q.Members[0].Start()
+		q.Leader()
+		wantKeysAfter(t, q, 5*time.Second, "a=2")
+		w.serves("/readyz", 200, "ok")
+
+		log := printed(t, q, "", "read")
+		swap(t, link, "routes/a=2", "README=changed")
+		time.Sleep(3 * time.Minute)
+		if got := printed(t, q, "", "read"); got != log {
+			t.Errorf("runs without differences changed the log from %q to %q", log, got)
+		}
+	})
+}
+
+func TestWatchChangesNothingForADoubtfulDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		link := filepath.Join(t.TempDir(), "current")
+		swap(t, link, "a=1", "b=1")
+		w := startWriter(t, q, link, "--prune")
+		for says, damage := range map[string]func() error{
+			"no such file":        func() error { return os.Remove(link) },
+			"it has no files":     func() error { swap(t, link, ".gitkeep="); return nil },
+			"changed in place":    func() error { return os.Remove(filepath.Join(link, "b")) },
+			`"x" links to "none"`: func() error { swap(t, link, "a=2"); return os.Symlink("none", filepath.Join(link, "x")) },
+		} {
+			wantKeysAfter(t, q, time.Second, "a=1 b=1")
+			w.serves("/readyz", 200, "ok")
+			if err := damage(); err != nil {
+				t.Fatal(err)
+			}
+			wantKeysAfter(t, q, 70*time.Second, "a=1 b=1")
+			w.serves("/readyz", 503, says)
+			swap(t, link, "a=1", "b=1")
+		}
+	})
+}
+
+func TestWatchWithoutPruneFollowsEditsAndDeletesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		w := startWriter(t, q, directory(t, "a=1", "b=1"))
+		wantKeysAfter(t, q, time.Second, "a=1 b=1")
+		if err := errors.Join(os.Remove(filepath.Join(w.dir, "b")), os.WriteFile(filepath.Join(w.dir, "a"), []byte("2"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		wantKeysAfter(t, q, time.Second, "a=2 b=1")
+		w.logged("Corrected", 0)
+	})
+}
+
+func TestWatchCorrectsTheKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		next := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "next", ClusterID: "other", Net: q.Net})
+		w := startWriter(t, q, directory(t, "..1/a=1", "..1/b=1"), "--prune")
+		if err := os.Symlink("..1", filepath.Join(w.dir, "..data")); err != nil {
+			t.Fatal(err)
+		}
+		wantKeysAfter(t, q, time.Second, "a=1 b=1")
+		printed(t, q, "f/b\nf/manual\t1\n", "append")
+		for range 3 {
+			printed(t, q, "", "put", "f/a", "2")
+			wantKeysAfter(t, q, time.Minute, "a=1 b=1")
+		}
+		w.serves("/metrics", 200, "\nquorum_apply_corrections_total 5\n")
+
+		q.Members[0].Kill() // and the quorum starts empty
+		q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
+		wantKeysAfter(t, next, time.Minute, "a=1 b=1")
+		w.logged(`Corrected a key" key=f/manual`, 1)
+		w.logged(`other writer, or use --exclude" key=f/a`, 2)
+		w.logged(`other writer`, 2)
+	})
+}
+
+func TestWatchIsReadyOnceTheSidecarsHaveTheFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		link := filepath.Join(t.TempDir(), "current")
+		swap(t, link, "main=1")
+		w := startWriter(t, q, link, "--prune", "--wait=ips.1:8081")
+		wantKeysAfter(t, q, 2*time.Minute, "main=1")
+		w.serves("/readyz", 503, "connection refused")
+		s := startSidecar(t, q, t.TempDir(), "--require=main")
+		time.Sleep(2 * time.Second)
+		w.serves("/readyz", 200, "ok")
+		swap(t, link, "renamed=1")
+		wantKeysAfter(t, q, time.Second, "renamed=1")
+		w.serves("/readyz", 503, `the required file "main" is missing`)
+		swap(t, link, "main=2")
+		wantKeysAfter(t, q, time.Second, "main=2")
+		w.serves("/readyz", 200, "ok")
+		s.awaits("main=2")
+	})
+}
