@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -75,4 +76,23 @@ func testWritePrefix(t *testing.T, mode string) {
 			t.Errorf("logged %s, want the user and the record's position, but no key", line)
 		}
 	}
+}
+
+func TestAuditLogNamesTheAuthorOfAnOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		for _, user := range []string{"append", "admin"} {
+			producer := c.client(c.withTLS(k.tls(identity.Name{})), login(user, user))
+			first, err := producer.ProduceSync(t.Context(), kgo.KeyStringRecord("hidden", "1"), kgo.KeyStringRecord("hidden", "2")).First()
+			if err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			lines := m.logs.with(fmt.Sprintf("offset=%d records=2", first.Offset))
+			if len(lines) != 1 || !strings.Contains(lines[0], `"Committed a write" user=user:`+user) || strings.Contains(lines[0], "hidden") {
+				t.Errorf("logged %q, want one line with the user %s and no key", lines, user)
+			}
+		}
+	})
 }

@@ -117,6 +117,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			})
 			if done.Error == raft.NoError {
 				l.trace.AddAppend(done.BaseOffset, p.Size, arrived, began, l.now())
+				s.access.Committed(r.conn, keys, done.BaseOffset)
 				// Reuse the request's buffer only on success. After an error, the batch may still be queued for
 				// appending.
 				r.recycle()

@@ -3,7 +3,7 @@
 //
 // files.go loads and reloads the access files. tls.go, servercert.go and sasl.go authenticate a connection. requests.go,
 // groups.go and keys.go authorize a Kafka request, and http.go a request to ADMIN. audit.go and audit_http.go log
-// administrative and rejected requests.
+// administrative and rejected requests, and keys.go also logs writes.
 //
 // Do not rely on this package: it may change with any release.
 package access
@@ -48,6 +48,7 @@ type Control struct {
 	observerPeerLog loglimit.Limiter // a peer is an observer, not a voter
 	callerLog       loglimit.Limiter // a caller was rejected
 	refusedWrites   userLogLimit     // a batch was outside its sender's write prefix
+	committedWrites userLogLimit // a batch was committed
 }
 
 // Enabled reports whether the member has access files.

@@ -13,13 +13,17 @@ import (
 // KeyCheck compares the keys of one batch with the write prefix of its sender. It sees the records while the batch is
 // validated, so that the batch is decompressed only once.
 type KeyCheck struct {
+	user    string
 	prefix  string
 	visited int    // the number of records so far
 	refusal string // why the first record without the prefix is not allowed; empty if there is none
 }
 
 // KeyCheckFor returns the check for the connection's latest request.
-func KeyCheckFor(c *transport.Conn) KeyCheck { return KeyCheck{prefix: stateOf(c).writePrefix} }
+func KeyCheckFor(c *transport.Conn) KeyCheck {
+	s := stateOf(c)
+	return KeyCheck{user: s.name, prefix: s.writePrefix}
+}
 
 // Visit checks the batch's next record. The refusal does not quote the key, because logs never contain records.
 func (k *KeyCheck) Visit(r record.Record) {
@@ -39,30 +43,54 @@ func (ctl *Control) RefuseBatch(c *transport.Conn, k *KeyCheck) string {
 		return ""
 	}
 	ctl.Refused.Add(1)
-	if user := stateOf(c).name; ctl.refusedWrites.allow(user, ctl.Now()) {
-		ctl.auditLog().Warn("Rejected a write outside the user's prefix", "user", user, "peer", c.Remote.String(), "reason", k.refusal)
+	if allowed, suppressed := ctl.refusedWrites.allow(k.user, ctl.Now()); allowed {
+		ctl.auditLog().Warn("Rejected a write outside the user's prefix", "user", k.user, "peer", c.Remote.String(), "reason", k.refusal,
+			"suppressed", suppressed)
 	}
 	return k.refusal
 }
 
-// refusedWritesMax is how many rejected batches of one user are logged per minute. It keeps a user from pushing the other
-// audit lines out of a log of limited size.
-const refusedWritesMax = 60
+// Committed audits a visited batch that is in the log from an offset on. Unlike the other methods that take a connection, it
+// may run on any goroutine.
+func (ctl *Control) Committed(c *transport.Conn, k KeyCheck, offset int64) {
+	if !ctl.Enabled() {
+		return
+	}
+	if allowed, suppressed := ctl.committedWrites.allow(k.user, ctl.Now()); allowed {
+		ctl.auditLog().Info("Committed a write", "user", k.user, "peer", c.Remote.String(), "offset", offset, "records", k.visited,
+			"suppressed", suppressed)
+	}
+}
+
+// userLinesMax is how many committed batches of one user are logged per minute, and how many rejected ones. It keeps a user
+// from pushing the other audit lines out of a log of limited size.
+const userLinesMax = 60
 
 // userLogLimit counts the log lines of each user in the current minute.
 type userLogLimit struct {
-	mu    sync.Mutex
-	ends  raft.Instant
-	lines map[string]int
+	mu         sync.Mutex
+	ends       raft.Instant
+	lines      map[string]int
+	suppressed map[string]int // since the user's last line
 }
 
-func (l *userLogLimit) allow(user string, now raft.Instant) bool {
+// allow reports whether a line may be logged, and if so, how many were left out before it.
+func (l *userLogLimit) allow(user string, now raft.Instant) (allowed bool, suppressed int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.suppressed == nil {
+		l.suppressed = map[string]int{}
+	}
 	if now >= l.ends {
 		l.ends = now.Add(time.Minute)
 		l.lines = map[string]int{}
 	}
 	l.lines[user]++
-	return l.lines[user] <= refusedWritesMax
+	if l.lines[user] > userLinesMax {
+		l.suppressed[user]++
+		return false, 0
+	}
+	suppressed = l.suppressed[user]
+	delete(l.suppressed, user)
+	return true, suppressed
 }
