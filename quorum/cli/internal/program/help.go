@@ -78,7 +78,7 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. To complete comma
 | 2 | the command line is wrong, and nothing was done |
 | 3 | the outcome is unknown: the change may have been made. Only ` + "`put`, `delete`, `apply`, `append --if-…`, `voter add` and `voter remove`" + ` |
 | 4 | ` + "`get`" + `: the key does not exist |
-| 5 | the condition of a write does not hold, and nothing was written |
+| 5 | the condition of a write does not hold, and nothing was written; or --exit-code found a difference |
 | 128 + n | signal n ended the command: 130 for Ctrl-C, 141 for a closed pipe |
 
 ## Environment variables
