@@ -81,9 +81,12 @@ func (d *Dir) load() error {
 	if err != nil {
 		return err
 	}
-	usedBefore := slices.ContainsFunc(entries, d.owns)
+	// A top-level link proves nothing, because a mounted ConfigMap has the same ones.
+	usedBefore := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "..") && d.owns(e) })
 	for _, e := range entries {
-		if !usedBefore && e.Name() != "lost+found" {
+		foreign := !usedBefore && e.Name() != "lost+found"
+		linkedLock := e.Name() == lockFile && !d.owns(e) // locking would follow it
+		if foreign || linkedLock {
 			return fmt.Errorf("it contains %q, which quorum sync did not create: use an empty directory", e.Name())
 		}
 	}
@@ -105,8 +108,10 @@ func (d *Dir) load() error {
 	if d.current = loadVersion(d.root, name); d.current.damaged {
 		return nil
 	}
-	if _, err := d.root.Lstat(name + listSuffix); err != nil {
+	if d.current.unlisted { // the checksum has shown that it has no strays
+		_ = d.root.Remove(name + listSuffix)
 		_ = storeList(d.root, name, d.current.files.sorted()) // without it, the next start only takes strays for damage
+		d.current.unlisted = false
 	}
 	_, _ = d.tidy(nil) // the first Write repeats it, and reports a failure
 	return nil
@@ -244,8 +249,8 @@ func (d *Dir) replace(name string, createTemp func() error) error {
 }
 
 // tidy makes the top-level links match the files, and then disposes of all other versions. That must happen last, but at
-// once: a program that watches a single file reads it again when the old file is removed.
-// It reports whether it has changed a link. replaced may be nil.
+// once: a program that watches a single file reads it again when the old file is removed. It reports whether it has
+// created a link. replaced may be nil.
 func (d *Dir) tidy(replaced *version) (relinked bool, err error) {
 	entries, err := d.entries()
 	if err != nil {
@@ -299,7 +304,7 @@ func (d *Dir) retire(replaced *version) error {
 	case err != nil:
 		return err
 	}
-	if !d.moveStrays(replaced) {
+	if !replaced.unlisted && !d.moveStrays(replaced) {
 		return d.setAsideVersion(replaced)
 	}
 	wanted := d.current.files

@@ -307,6 +307,30 @@ func TestADirectoryWithoutAListIsOfAnEarlierRelease(t *testing.T) {
 	wantFiles(t, dir, "b/d=1")
 }
 
+// Otherwise the file of a deleted key would pass for a stray, and stay forever.
+func TestAListThatWasCutOffIsIgnored(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "b/c=1", "b/deleted=1")
+	d.Close()
+	must(t, os.Truncate(filepath.Join(dir, d.current.name+listSuffix), int64(len("b/c\n"))))
+	must(t, os.Truncate(filepath.Join(dir, "b/c"), 0))
+	write(t, open(t, dir), 2, "b/c=1")
+	wantFiles(t, dir, "b/c=1")
+}
+
+func TestRepairReplacesAForeignLink(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=1", "b=2")
+	must(t, os.Remove(dir+"/a"))
+	must(t, os.Symlink("b", dir+"/a"))
+	repaired, err := d.Repair()
+	if data, _ := os.ReadFile(dir + "/a"); !repaired || err != nil || string(data) != "1" {
+		t.Errorf("repaired %t, %v; the file has %q", repaired, err, data)
+	}
+}
+
 // The reader follows the manual. Read itself must also return only whole versions.
 func TestAResolvedVersionIsWholeOrGone(t *testing.T) {
 	dir := t.TempDir()
@@ -346,7 +370,7 @@ func TestAResolvedVersionIsWholeOrGone(t *testing.T) {
 }
 
 func TestForeignDirectoriesAreRefused(t *testing.T) {
-	for name, target := range map[string]string{"notes.txt": "", dataLink: "..2026_01_01", "link": "elsewhere", lockFile: "../outside"} {
+	for name, target := range map[string]string{"notes.txt": "", dataLink: "..2026_01_01", "link": "elsewhere", "mounted": "..data/mounted", lockFile: "../outside"} {
 		dir := t.TempDir()
 		if target == "" {
 			must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))

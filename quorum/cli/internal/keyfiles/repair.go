@@ -2,6 +2,8 @@ package keyfiles
 
 import (
 	"bytes"
+	"errors"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -23,6 +25,9 @@ func (d *Dir) Repair() (repaired bool, err error) {
 		*d = *reopened
 		return d.Write(wanted.sorted(), origin)
 	}
+	if err := d.setAsideForeignLinks(); err != nil {
+		return false, err
+	}
 	intact := d.current.intactFiles()
 	if target, _ := d.root.Readlink(dataLink); target == d.current.name && len(intact) == len(wanted) {
 		return d.tidy(nil)
@@ -33,6 +38,18 @@ func (d *Dir) Repair() (repaired bool, err error) {
 	repaired, err = d.swap(wanted.sorted(), wanted, origin, &version{name: edited.name, files: intact})
 	edited.damaged = false // if it is still current, the next call tries again
 	return repaired, err
+}
+
+// setAsideForeignLinks frees the top-level names that link to something else. Write saves the time of reading each link.
+func (d *Dir) setAsideForeignLinks() error {
+	entries, err := d.entries()
+	needed := d.current.files.topNames()
+	for _, e := range entries {
+		if needed[e.Name()] && e.Type() == fs.ModeSymlink && !d.owns(e) {
+			err = errors.Join(err, d.setAside(e.Name()))
+		}
+	}
+	return err
 }
 
 // intactFiles returns the files that have the expected content on disk.

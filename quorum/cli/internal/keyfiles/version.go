@@ -22,6 +22,8 @@ type version struct {
 	files contents
 	// damaged is set if the files on disk differ from those that were written. Only their paths are then known.
 	damaged bool
+	// unlisted is set if not even the paths are known, so that strays cannot be told from outdated files.
+	unlisted bool
 }
 
 // contents has the data of files by path.
@@ -72,12 +74,14 @@ func (c contents) topNames() map[string]bool {
 // loadVersion reads the version that an earlier process has published.
 func loadVersion(root *os.Root, name string) *version {
 	v := &version{root: root, name: name, files: contents{}}
-	if list, err := root.ReadFile(name + listSuffix); err == nil {
-		for file := range strings.Lines(string(list)) {
+	text, _ := root.ReadFile(name + listSuffix)
+	if list, complete := strings.CutSuffix(string(text), name); complete {
+		for file := range strings.Lines(list) {
 			file = strings.TrimSuffix(file, "\n")
 			v.files[file], _ = v.readOwn(file, MaxBytes) // the checksum reveals a failure
 		}
-	} else { // 0.4.0 wrote no list
+	} else { // 0.4.0 wrote no list, and a power failure can cut it off
+		v.unlisted = true
 		tree, _ := walkSource(Source{Dir: filepath.Join(root.Name(), name)}, Selection{Include: Globs{"*"}}, (*treeReader).read)
 		v.files = contentsOf(tree.Files)
 	}
@@ -85,14 +89,15 @@ func loadVersion(root *os.Root, name string) *version {
 	return v
 }
 
-// storeList records the paths of a version, by which a later process tells its files from strays.
+// storeList records the paths of a version, by which a later process tells its files from strays. The version's name
+// marks the end.
 func storeList(root *os.Root, name string, files []File) error {
 	var list []byte
 	for _, f := range files {
 		list = append(list, f.Path...)
 		list = append(list, '\n')
 	}
-	return createFile(root, name+listSuffix, list)
+	return createFile(root, name+listSuffix, append(list, name...))
 }
 
 func newVersion(root *os.Root, name string) (*version, error) {
