@@ -195,7 +195,7 @@ func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]check
 		}
 	}
 	if len(results) == 0 {
-		points, err := catalog.Choose(cmd.Context(), backup.Request{History: history}, keys)
+		points, err := catalog.Choose(cmd.Context(), backup.Request{History: history, Proof: backup.Listed}, keys)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", l, err)
 		}

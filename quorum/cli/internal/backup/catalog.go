@@ -306,7 +306,7 @@ func (c *Chain) overlaps(other *Chain) bool {
 
 // fromWrongClock reports whether the chain ends in the future, which means that its writer's clock was
 // wrong. Its times then cannot be used to order it among the chains.
-func (c *Chain) fromWrongClock() bool { return time.Until(c.To) > maxClockSkew }
+func (c *Chain) fromWrongClock(now time.Time) bool { return c.To.Sub(now) > maxClockSkew }
 
 // Span is an interval of time.
 type Span struct {

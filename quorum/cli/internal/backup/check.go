@@ -232,7 +232,7 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its directory", c.path(), problem)
 		}
 	}
-	points, err := catalog.Choose(ctx, Request{owner: p.Owner}, keys)
+	points, err := catalog.Choose(ctx, Request{Proof: Listed, owner: p.Owner}, keys)
 	if err == nil {
 		_, err = jump(points[0], catalog.chains)
 	}

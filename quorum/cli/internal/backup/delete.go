@@ -20,14 +20,14 @@ func (c *Catalog) Deletable(ctx context.Context, history string) ([]*Chain, erro
 	}
 	chains := slices.DeleteFunc(slices.Clone(c.chains), func(chain *Chain) bool { return chain.history != history })
 	if len(chains) == 0 {
-		return nil, c.notFound(history)
+		return nil, notFound(history, c.Histories)
 	}
 	// With a wrong clock, here or at the writer, a chain's age does not show whether it is still written.
 	if skew := c.store.ClockSkew().Abs(); skew > maxClockSkew {
 		return nil, fmt.Errorf("this machine's clock differs from the store's by about %v: correct it", skew.Round(time.Minute))
 	}
 	for _, chain := range chains {
-		if chain.fromWrongClock() && !c.endedCleanly(ctx, chain) {
+		if chain.fromWrongClock(time.Now()) && !c.endedCleanly(ctx, chain) {
 			return nil, fmt.Errorf("a backup may still write to %s, which ends in the future, at %s: check the clocks and stop the backup, "+
 				"or if it has stopped, delete that folder by hand", chain.path(), FormatTime(chain.To))
 		}
@@ -79,7 +79,9 @@ func (p *process) deleteExpired(ctx context.Context, catalog *Catalog, checked *
 	usable := slices.DeleteFunc(slices.Clone(own.Chains), func(c *Chain) bool { return c.manifest == nil })
 	kept := usable[max(0, len(usable)-keptChains):]
 	for _, c := range slices.Clone(catalog.chains) {
-		if c.history != own.Name || !p.expired(c) || !c.From.Before(checked.From) || slices.Contains(kept, c) {
+		replaced := c.history == own.Name && c.From.Before(checked.From)
+		retained := !p.expired(c) || slices.Contains(kept, c)
+		if !replaced || retained {
 			continue
 		}
 		// Keep a chain that ends at a higher position than the checked one, or whose end is unknown. If the quorum was

@@ -228,16 +228,20 @@ func TestAFolderThatCannotBeListedStopsOnlyARestoreThatMayNeedIt(t *testing.T) {
 		w = w.startRestored("restored", result, restored)
 		w.storeChains(2)
 		h := w.catalog().Histories[1]
-		for _, folder := range []string{".snapshot", "db.old", ancestor, h.Chains[0].path()} {
+		for _, folder := range []string{".snapshot", ancestor, h.Chains[0].path()} {
 			var warning string
 			w.restoreAll(unattended, from(without(folder)), func(o *RestoreOptions) { o.Warn = func(text string) { warning = text } })
 			if !strings.Contains(warning, folder) {
 				w.Errorf("without %s the warning is %q", folder, warning)
 			}
 		}
-		for _, folder := range []string{h.Name, h.Chains[1].path(), h.Chains[1].path() + "/log"} {
+		for _, folder := range []string{"db.old", h.Name, h.Chains[1].path(), h.Chains[1].path() + "/log"} {
 			_, _, err := w.tryRestore(Request{}, from(without(folder)))
-			wantError(w, err, folder+" cannot be read")
+			wantError(w, err, folder+" cannot be read", "--history")
+		}
+		// db.old may be the history of a cluster with the id db. The advice works.
+		if _, _, err := w.tryRestore(Request{History: h.Name}, from(without("db.old"))); err != nil {
+			w.Errorf("with a named history: %v", err)
 		}
 		if _, _, err := w.tryRestore(Request{Chain: h.Chains[0].Name}, from(without(h.Chains[1].path()))); err != nil {
 			w.Errorf("with a named chain: %v", err)

@@ -62,7 +62,7 @@ func (o RestoreOptions) awaitPoints(ctx context.Context) (choice, error) {
 		if err != nil {
 			return choice{}, err
 		}
-		points, err := catalog.ChooseConfirmed(ctx, request, o.Keys)
+		points, err := catalog.Choose(ctx, request, o.Keys)
 		if err != nil || o.Owner == "" {
 			return choice{catalog: catalog, points: points}, err
 		}
@@ -71,7 +71,7 @@ func (o RestoreOptions) awaitPoints(ctx context.Context) (choice, error) {
 		}
 		// Also wait for a history that was ignored because it has no records: its last object may bring some.
 		i := slices.IndexFunc(catalog.Histories, func(h *History) bool {
-			return h.Owner == o.Owner && cmp.Or(request.History, h.Name) == h.Name && catalog.untilQuiet(ctx, h.Name, points[0].Chain) > 0
+			return h.Owner == o.Owner && request.allowsHistory(h.Name) && catalog.untilQuiet(ctx, h.Name, points[0].Chain) > 0
 		})
 		if i < 0 {
 			return choice{catalog: catalog, points: points}, nil

@@ -129,10 +129,7 @@ func (o RestoreOptions) claimDirectory() (lock io.Closer, resumed bool, err erro
 	names, err := o.FS.List(dir)
 	resumed = slices.Contains(names, workDir)
 	for _, name := range names {
-		// Also accept the files of an unfinished format, which hold no records. An interrupted restore with
-		// `--if-empty start` leaves them.
-		if name != lockFile && name != "lost+found" && name != workDir && (name != o.logDirName() || !resumed && o.hasRun()) &&
-			name != metaFile+".tmp" {
+		if !o.mayOverwrite(name, resumed) {
 			err = fmt.Errorf("%s contains %s: a restore needs an empty directory", dir, name)
 		}
 	}
@@ -142,12 +139,25 @@ func (o RestoreOptions) claimDirectory() (lock io.Closer, resumed bool, err erro
 	return lock, resumed, nil
 }
 
+// mayOverwrite reports whether an entry of the member's directory holds no records of an earlier quorum.
+func (o RestoreOptions) mayOverwrite(name string, resumed bool) bool {
+	switch name {
+	case lockFile, "lost+found", workDir, metaFile + ".tmp":
+		return true
+	case o.logDirName():
+		return resumed || !o.hasRun() // an interrupted restore with `--if-empty start` leaves an unfinished format
+	default:
+		return false
+	}
+}
+
 func (o RestoreOptions) logDirName() string { return o.Config.TopicName + "-0" }
 
 // hasRun reports whether the log directory may contain more than the bootstrap checkpoint.
 func (o RestoreOptions) hasRun() bool {
 	names, err := o.FS.List(path.Join(o.Config.LogDir, o.logDirName()))
-	return err != nil || len(names) > 1 || len(names) == 1 && !strings.HasPrefix(names[0], "00000000000000000000-0000000000.checkpoint")
+	onlyBootstrap := len(names) == 1 && strings.HasPrefix(names[0], "00000000000000000000-0000000000.checkpoint")
+	return err != nil || (len(names) > 0 && !onlyBootstrap)
 }
 
 func (p Point) restored(r Request, next raft.OffsetAndEpoch) status.Restored {

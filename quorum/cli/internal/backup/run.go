@@ -303,10 +303,11 @@ func (r *rotation) rotate(writing context.Context) error {
 func (r *rotation) due(base observedMark) bool {
 	w, stored := r.current, r.current.written.Load()
 	age := time.Since(w.started)
-	return age >= r.limits.chainAge || stored.last.number >= r.limits.chainObjects ||
-		base.snapshot.Offset > w.base.snapshot.Offset && stored.logBytes > max(r.limits.chainBytes, stored.baseBytes) ||
-		w.key.ID != r.currentKeys().current().ID ||
-		w.damaged.Load() && age >= recheckInterval
+	atLimit := age >= r.limits.chainAge || stored.last.number >= r.limits.chainObjects
+	newBaseIsCheaper := base.snapshot.Offset > w.base.snapshot.Offset && stored.logBytes > max(r.limits.chainBytes, stored.baseBytes)
+	keyChanged := w.key.ID != r.currentKeys().current().ID
+	failedCheck := w.damaged.Load() && age >= recheckInterval
+	return atLimit || newBaseIsCheaper || keyChanged || failedCheck
 }
 
 // close waits until the chains have stored what remains.

@@ -1,10 +1,8 @@
 package backup
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
 	"time"
 )
 
@@ -15,41 +13,31 @@ type hiddenFolder struct {
 	start         time.Time // of the chain
 }
 
-var (
-	folderPattern    = regexp.MustCompile(`^([^/]+\.[\w-]+)(?:$|/((\d{8}T\d{6}Z)-[0-9a-f]{8})(?:$|/))`)
-	clusterIDPattern = regexp.MustCompile(`^[\w-]{22}$`) // as Kafka and the operator generate them
-)
+var folderPattern = regexp.MustCompile(`^([^/]+\.[\w-]+)(?:$|/((\d{8}T\d{6}Z)-[0-9a-f]{8})(?:$|/))`)
 
-// addUnlistable records the folders that may hide a backup's objects. Others, such as .snapshot or db.old, are foreign.
+// addUnlistable records a folder that cannot be listed. Any name of the form CLUSTERID.WRITER may be a history, because a cluster
+// id can be any text. Others, such as .snapshot and lost+found, hide no backup.
 func (c *Catalog) addUnlistable(name string) {
 	c.unreadable = append(c.unreadable, name)
-	m := folderPattern.FindStringSubmatch(name)
-	if m == nil {
-		return
-	}
-	start, _ := time.Parse(chainTimeLayout, m[3])
-	cluster := clusterIDOf(m[1])
-	known := slices.ContainsFunc(c.chains, func(chain *Chain) bool { return clusterIDOf(chain.history) == cluster })
-	if m[2] != "" || known || clusterIDPattern.MatchString(cluster) {
+	if m := folderPattern.FindStringSubmatch(name); m != nil {
+		start, _ := time.Parse(chainTimeLayout, m[3])
 		c.hidden = append(c.hidden, hiddenFolder{name: name, history: m[1], chain: m[2], start: start})
 	}
 }
 
-// checkHidden returns an error if a folder that cannot be listed may hold a better match for a request than the chosen
-// chain. That chain is nil if there is no match.
-func (c *Catalog) checkHidden(r Request, chosen *Chain) error {
-	for _, f := range c.hidden {
-		switch {
-		case cmp.Or(r.History, f.history) != f.history, f.chain != "" && cmp.Or(r.Chain, f.chain) != f.chain:
-		case !r.ToTime.IsZero() && f.start.After(r.ToTime):
-		case chosen != nil && f.chain != "" && f.start.Before(chosen.From.Truncate(time.Second)):
-		case chosen != nil && f.chain == "" && (r.Chain != "" || chosen.restoredFrom(clusterIDOf(f.history))):
-		default:
-			return &StoreError{Operation: "list", Err: fmt.Errorf("%s cannot be read, and may hold the point to restore: "+
-				"correct its permissions, or name another history or chain", f.name)}
-		}
+// mayMatch reports whether the folder's name allows it to hold the requested point.
+func (f hiddenFolder) mayMatch(r Request) bool {
+	otherChain := f.chain != "" && !r.allowsChain(f.chain)
+	startsTooLate := r.byTime() && f.start.After(r.ToTime)
+	return r.allowsHistory(f.history) && !otherChain && !startsTooLate
+}
+
+// supersededBy reports whether the chosen chain is a better match than anything that the folder can hold.
+func (f hiddenFolder) supersededBy(chosen *Chain, r Request) bool {
+	if f.chain != "" {
+		return f.start.Before(chosen.From.Truncate(time.Second))
 	}
-	return nil
+	return r.Chain != "" || chosen.restoredFrom(clusterIDOf(f.history))
 }
 
 // restoredFrom reports whether the chain's quorum descends from the original quorum with a cluster id.
