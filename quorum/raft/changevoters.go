@@ -69,7 +69,11 @@ func (n *Node) refuseWithoutMajority(c *change) refusal {
 // hasAll reports whether the voter was caught up within the last fetch timeout, or is caught up now.
 func (n *Node) hasAll(key ReplicaKey) bool {
 	p := n.leader.voter(key)
-	return p != nil && (n.waitsForMore(key) || p.lastCaughtUp != Instant(Unknown) && n.now <= p.lastCaughtUp.Add(n.cfg.FetchTimeout))
+	if p == nil {
+		return false
+	}
+	recentlyCaughtUp := p.lastCaughtUp != Instant(Unknown) && n.now <= p.lastCaughtUp.Add(n.cfg.FetchTimeout)
+	return recentlyCaughtUp || n.waitsForMore(key)
 }
 
 // waitsForMore reports whether the replica has a parked fetch at the end of the log.

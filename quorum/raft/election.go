@@ -79,7 +79,12 @@ func (n *Node) refuseVoterRPC(epoch Epoch, sender NodeID) ErrorCode {
 
 // isMe reports whether a request's receiver is this replica. Old protocol versions name no receiver.
 func (n *Node) isMe(k ReplicaKey) bool {
-	return k.ID < 0 || k.ID == n.cfg.Self.ID && (k.DirectoryID.IsZero() || k.DirectoryID == n.cfg.Self.DirectoryID)
+	return k.ID < 0 || k.names(n.cfg.Self)
+}
+
+// names reports whether k means the replica. A key without a directory id means any disk with that node id.
+func (k ReplicaKey) names(replica ReplicaKey) bool {
+	return k.ID == replica.ID && (k.DirectoryID.IsZero() || k.DirectoryID == replica.DirectoryID)
 }
 
 func (n *Node) onVote(r VoteRequest) VoteResponse {
@@ -89,15 +94,18 @@ func (n *Node) onVote(r VoteRequest) VoteResponse {
 	if n.hold.Elections {
 		return VoteResponse{Header: topError(BrokerNotAvailable)}
 	}
-	last := r.Last.Epoch
-	if r.Last.Offset < 0 || last < 0 || last > r.Epoch || last == r.Epoch && !r.PreVote {
+	negative := r.Last.Offset < 0 || r.Last.Epoch < 0
+	// A candidate has just entered its epoch, and cannot have records of it. A pre-vote is sent before that.
+	logTooNew := r.Last.Epoch > r.Epoch || (r.Last.Epoch == r.Epoch && !r.PreVote)
+	if negative || logTooNew {
 		return VoteResponse{Header: n.header(InvalidRequest)}
 	}
 	if code := n.refuseVoterRPC(r.Epoch, r.Replica.ID); code != NoError {
 		return VoteResponse{Header: n.header(code)}
 	}
 	if r.Epoch > n.state.Epoch {
-		if !n.electable() && (r.PreVote || !n.isMe(r.Voter) || r.Last.Compare(n.log.position()) < 0) {
+		mayGetRealVote := !r.PreVote && n.isMe(r.Voter) && r.Last.Compare(n.log.position()) >= 0
+		if !n.electable() && !mayGetRealVote {
 			return n.voteAsObserver(r)
 		}
 		n.becomeUnattached(r.Epoch, None)
@@ -159,7 +167,7 @@ func (n *Node) grants(r VoteRequest) bool {
 	case voted.ID != None:
 		// This is a repeated request. Unlike Kafka, compare the logs again: the candidate may have lost power
 		// since its first request, and now have a shorter log.
-		return voted.ID == r.Replica.ID && (voted.DirectoryID.IsZero() || voted.DirectoryID == r.Replica.DirectoryID) && upToDate
+		return voted.names(r.Replica) && upToDate
 	case n.state.Leader != None, n.mayHaveVoted():
 		return false
 	}
@@ -168,8 +176,9 @@ func (n *Node) grants(r VoteRequest) bool {
 
 // sendVotes sends Vote to every voter that has not responded yet, until the round is decided.
 func (n *Node) sendVotes() {
-	if n.hold.Elections || n.role == Candidate && n.tally.lost() {
-		return // wait until the Hold is lifted, or until the election timer expires
+	lost := n.role == Candidate && n.tally.lost()
+	if n.hold.Elections || lost {
+		return // wait until the driver allows elections again, or until the election timer expires
 	}
 	pre := n.role == Prospective
 	if !pre && n.flushed < n.log.end {

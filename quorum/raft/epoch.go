@@ -65,7 +65,8 @@ func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 	if h, refused := n.checkLeaderRequest(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
 		return h
 	}
-	if n.ready.Fatal != nil || n.state.Leader != r.Leader || n.state.Epoch != r.Epoch || r.Leader == n.cfg.Self.ID {
+	fromOwnLeader := r.Leader == n.state.Leader && r.Epoch == n.state.Epoch && r.Leader != n.cfg.Self.ID
+	if n.ready.Fatal != nil || !fromOwnLeader {
 		return n.header(NoError)
 	}
 	place := slices.IndexFunc(r.Successors, func(k ReplicaKey) bool { return k.ID == n.cfg.Self.ID && n.isMe(k) })
@@ -73,7 +74,7 @@ func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 		n.handoff.succeed(n, r)
 	}
 	switch {
-	case place == 0 && n.mayElect() && (n.role == Follower || n.role == Prospective):
+	case place == 0 && n.mayElect() && n.role.followerOrProspective():
 		// The resigning leader has chosen this log as the best, so a pre-vote would only cost a round trip.
 		if n.role == Follower {
 			n.campaign.cause = causeResign

@@ -50,7 +50,9 @@ func (n *Node) sendFetch() {
 	if n.sendMembership() {
 		return
 	}
-	keepAlive := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter() || f.stalled)
+	// The offset of a Fetch confirms the records before it, so a replica that may count for a commit flushes them first.
+	waitsForFlush := !n.cfg.ObserverOnly || n.isVoter() || f.stalled
+	keepAlive := n.flushed < n.log.end && n.download == nil && waitsForFlush
 	switch {
 	case keepAlive && n.role != Follower:
 		return // wait for Flushed
@@ -157,7 +159,8 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 			return false // the response changed the role or epoch
 		}
 		n.unhelpful(c)
-		if h.Error == NotLeaderOrFollower && role == Follower && c.id == leader && h.Epoch == epoch {
+		fromOwnLeader := role == Follower && c.id == leader && h.Epoch == epoch
+		if h.Error == NotLeaderOrFollower && fromOwnLeader {
 			// The leader has resigned. Grant pre-votes from now on, and do not retry at once.
 			n.suspectLeader(causeResign, Never)
 			n.backOff(c)
@@ -201,7 +204,7 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 	if !n.fetchAnswered(c, correlation, &r.Header) {
 		// If this response has revealed the leader, record its high watermark now, because this process may
 		// never get another response from that leader.
-		found := !followed && n.role == Follower && r.TopError == NoError && r.Error == NoError
+		found := !followed && n.role == Follower && r.succeeded()
 		if found && r.HighWatermark > n.log.end {
 			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
 		}
@@ -271,7 +274,8 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 // at least one, a single quorum was formatted inconsistently, and its leader is followed anyway.
 func (n *Node) foreignLog(batches []Batch) bool {
 	sets := n.voters.sets
-	if n.log.end > 0 || len(sets) != 1 || sets[0].offset >= 0 || !sets[0].set.Contains(n.cfg.Self) {
+	justFormatted := n.log.end == 0 && len(sets) == 1 && sets[0].offset < 0
+	if !justFormatted || !sets[0].set.Contains(n.cfg.Self) {
 		return false
 	}
 	for _, b := range batches {
@@ -302,7 +306,9 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 	epoch := n.log.lastEpoch()
 	size := 0
 	for _, b := range batches {
-		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.LastOffset >= maxOffset || b.Epoch < epoch || b.Epoch > n.state.Epoch {
+		offsetsContinue := end <= b.BaseOffset && b.BaseOffset <= b.LastOffset && b.LastOffset < maxOffset
+		epochContinues := epoch <= b.Epoch && b.Epoch <= n.state.Epoch
+		if !offsetsContinue || !epochContinues {
 			break
 		}
 		if n.unsynced+size+b.Bytes > maxGroup && n.unsynced+size > 0 {
@@ -326,7 +332,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		return
 	}
 	if size > n.cfg.FetchMaxBytes/2 {
-		n.fetch.hurried = n.now.Add(lingersAFlush * n.cfg.FetchLinger)
+		n.fetch.hurried = n.now.Add(lingersPerFlush * n.cfg.FetchLinger)
 	}
 	a.Base = batches[0].BaseOffset
 	a.Last, a.Epoch = end-1, epoch

@@ -145,8 +145,12 @@ func (h *logHistory) validate(offset int64, epoch Epoch) (diverging, snapshot *O
 	}
 	// Only a log that no longer starts at 0 needs to send a snapshot; a complete log can be compared with
 	// any position. Kafka sends one even then, if the follower's last epoch is older than the snapshot's.
-	if s := h.earliest; h.start > 0 && (offset < h.start || offset == h.start && epoch != s.Epoch || epoch < s.Epoch) {
-		return nil, h.latest
+	if s := h.earliest; h.start > 0 {
+		endsBeforeStart := offset < h.start || epoch < s.Epoch
+		divergesAtStart := offset == h.start && epoch != s.Epoch
+		if endsBeforeStart || divergesAtStart {
+			return nil, h.latest
+		}
 	}
 	end := h.endOf(epoch)
 	if s := h.earliest; s != nil && end.Offset == s.Offset && end.Epoch == epoch {

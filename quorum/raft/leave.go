@@ -128,7 +128,8 @@ func (n *Node) mustLeave() bool {
 		return false
 	}
 	unopened := n.full && n.log.end == n.leader.epochStart
-	return unopened || n.stopping() && n.leader.change == nil && n.voters.offset() < n.highWatermark
+	votersSettled := n.leader.change == nil && n.voters.offset() < n.highWatermark
+	return unopened || (n.stopping() && votersSettled)
 }
 
 // leave starts a handoff, or resigns at once if no voter is eligible.

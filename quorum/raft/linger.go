@@ -28,30 +28,36 @@ func (l *leaderState) notify(n *Node, f parkedFetch) {
 }
 
 // notifyAt returns the latest time at which a fetch must receive the new records or high watermark.
+//
+//	Receiver                                 Busy leader               Other leader
+//	any, if the news is urgent               now                       now
+//	voter that lacks records                 now                       now
+//	voter that lacks the high watermark      a linger after its last   now
+//	observer that is catching up             now                       now
+//	observer that lacks the high watermark   the next shared tick      now
+//	observer that lacks only new records     the next shared tick      at their commit, or after an interval
 func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
-	linger := Instant(n.cfg.FetchLinger)
-	switch {
-	case linger == 0, l.change != nil, n.handoff.active(), n.stopping():
-		return n.now
-	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
-		// The sender does not know yet that the epoch's first record or the newest voter set is committed. The
-		// previous leader's clients wait for the former, and a removed voter waits for the latter.
+	if l.urgent(n, f) {
 		return n.now
 	}
+	busy := l.busy(n)
 	if p := l.voter(f.replica); p != nil {
-		if f.offset < n.log.end || !l.busy(n) {
-			return n.now
+		lacksRecords := f.offset < n.log.end
+		if busy && !lacksRecords {
+			return p.served.Add(n.cfg.FetchLinger)
 		}
-		return p.served + linger
+		return n.now
 	}
 	i, known := l.observer(f.replica)
+	catchingUp := !known || f.offset != l.observers[i].servedEnd
+	lacksHighWatermark := f.highWatermark < n.highWatermark
 	interval := l.lingerInterval(n)
 	switch {
-	case !known || f.offset != l.observers[i].servedEnd:
-		return n.now // the observer is still catching up
-	case l.busy(n):
+	case catchingUp:
+		return n.now
+	case busy:
 		return (l.observers[i].served/Instant(interval) + 1) * Instant(interval)
-	case f.highWatermark < n.highWatermark:
+	case lacksHighWatermark:
 		return n.now
 	default:
 		// The observer's readers cannot see the new records before they are committed. Wait for that, so that one
@@ -60,9 +66,18 @@ func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	}
 }
 
+// urgent reports whether a response may not be delayed, whatever its receiver and the load.
+func (l *leaderState) urgent(n *Node, f *parkedFetch) bool {
+	inTransition := l.change != nil || n.handoff.active() || n.stopping()
+	// The previous leader's clients wait for the commit of the epoch's first record, and a removed voter for that of the
+	// newest voter set.
+	awaitedCommit := f.highWatermark <= max(l.epochStart, n.voters.offset())
+	return n.cfg.FetchLinger == 0 || inTransition || awaitedCommit
+}
+
 // lingerInterval is the time between two responses of a busy leader to an observer.
 func (l *leaderState) lingerInterval(n *Node) time.Duration {
-	return n.cfg.FetchLinger * time.Duration(min(1+(len(l.observers)-1)/observersALinger, lingersMax))
+	return n.cfg.FetchLinger * time.Duration(min(1+(len(l.observers)-1)/observersPerLinger, lingersMax))
 }
 
 // burstAppends is how many appends in quick succession do not make a leader busy.
@@ -80,11 +95,11 @@ func (l *leaderState) busy(n *Node) bool {
 	return l.loadUntil > n.now.Add(burstAppends*l.lingerInterval(n))
 }
 
-// The interval between responses to an observer grows by one FetchLinger for every observersALinger
+// The interval between responses to an observer grows by one FetchLinger for every observersPerLinger
 // observers, up to lingersMax times FetchLinger. That bounds the leader's responses per second.
 const (
-	observersALinger = 20
-	lingersMax       = 10
+	observersPerLinger = 20
+	lingersMax         = 10
 )
 
 // endLinger sends all Fetch responses that FetchLinger has delayed, because a leader that is shutting
@@ -93,16 +108,17 @@ func (l *leaderState) endLinger(n *Node) {
 	l.unpark(n, func(f parkedFetch) bool { return f.lingers })
 }
 
-// lingersAFlush is the interval between the flushes of an observer-only replica, in multiples of
+// lingersPerFlush is the interval between the flushes of an observer-only replica, in multiples of
 // FetchLinger.
-const lingersAFlush = 20
+const lingersPerFlush = 20
 
 // flushLingers reports whether the next flush can be delayed. A replica that can never vote flushes
 // rarely: no commit depends on its flushes, and they would slow down voters that share its disk.
 func (n *Node) flushLingers() bool {
-	due := n.flushBegan.Add(lingersAFlush * n.cfg.FetchLinger)
-	if !n.cfg.ObserverOnly || n.electable() || n.role != Follower || len(n.proposals.appended) > 0 ||
-		n.fetch.stalled || n.now < n.fetch.hurried || n.now >= due {
+	due := n.flushBegan.Add(lingersPerFlush * n.cfg.FetchLinger)
+	neverVotes := n.cfg.ObserverOnly && !n.electable() && n.role == Follower
+	awaited := len(n.proposals.appended) > 0 || n.fetch.stalled || n.now < n.fetch.hurried
+	if !neverVotes || awaited || n.now >= due {
 		return false
 	}
 	n.wake(due)

@@ -187,7 +187,7 @@ func TestFlushOfAnObserverLingers(t *testing.T) {
 		if !test.lingers {
 			continue
 		}
-		if n.Step(n.Deadline(), Deadline{}); !n.flushing || time.Duration(n.now) > lingersAFlush*testLinger {
+		if n.Step(n.Deadline(), Deadline{}); !n.flushing || time.Duration(n.now) > lingersPerFlush*testLinger {
 			t.Errorf("%s: after %v it flushes: %t", test.name, time.Duration(n.now), n.flushing)
 		}
 	}

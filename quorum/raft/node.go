@@ -239,7 +239,8 @@ func (n *Node) wake(at Instant) { n.deadline = min(n.deadline, at) }
 func (n *Node) wakeForTimers() {
 	switch n.role {
 	case Unattached, Prospective, Candidate, Follower, Resigned:
-		if n.mayElect() || n.role == Prospective || n.role == Resigned && !n.stopping() && !n.electable() {
+		becomesObserver := n.role == Resigned && !n.stopping() && !n.electable()
+		if n.mayElect() || n.role == Prospective || becomesObserver {
 			n.wake(n.election)
 		}
 	case Leader:
@@ -255,9 +256,12 @@ func (n *Node) wakeForTimers() {
 // a full disk, before the log is flushed (see sendVotes), while committed records are missing, or in the last epoch. Timers
 // keep running meanwhile, so the election starts as soon as the obstacle is gone.
 func (n *Node) mayElect() bool {
-	return n.electable() && !n.hold.Elections && !n.stopping() && !n.full && n.flushed == n.log.end &&
-		n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
+	allowed := !n.hold.Elections && !n.stopping() && n.state.Epoch < maxEpoch
+	return allowed && n.fitToLead() && n.flushed == n.log.end
 }
+
+// fitToLead reports whether this replica is a voter with free space, and with every record that it knows to be committed.
+func (n *Node) fitToLead() bool { return n.electable() && !n.full && n.reaches(n.missingCommitted) }
 
 // onDeadline acts on every timer that has expired.
 func (n *Node) onDeadline() {
@@ -365,6 +369,8 @@ func (n *Node) refuseCluster(id *string) ErrorCode {
 
 // topError is the header of a response that contains only a top-level error.
 func topError(code ErrorCode) Header { return Header{TopError: code, Leader: None} }
+
+func (h Header) succeeded() bool { return h.TopError == NoError && h.Error == NoError }
 
 func (n *Node) fatal(reason FatalReason, format string, args ...any) {
 	if n.ready.Fatal == nil {

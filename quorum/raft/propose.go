@@ -115,7 +115,11 @@ func (q *proposals) withdraw() {
 // parallel with the new flush.
 func (n *Node) releaseHeld() {
 	q := &n.proposals
-	if n.role != Leader || len(q.held) == 0 || n.full || n.flushing || n.flushed < n.log.end || n.handoff.pausing() {
+	if n.role != Leader || len(q.held) == 0 {
+		return
+	}
+	unsynced := n.flushing || n.flushed < n.log.end
+	if unsynced || n.full || n.handoff.pausing() {
 		return
 	}
 	if q.held[0].control == nil && n.now < q.lingerUntil && q.heldBytes < maxGroup {

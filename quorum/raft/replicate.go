@@ -278,7 +278,8 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		return
 	}
 	code := n.refuseLeaderRPC(r.Epoch)
-	if r.MaxWait < 0 || r.Offset < 0 || r.LastFetchedEpoch < 0 || r.LastFetchedEpoch > r.Epoch {
+	negative := r.MaxWait < 0 || r.Offset < 0 || r.LastFetchedEpoch < 0
+	if negative || r.LastFetchedEpoch > r.Epoch {
 		code = InvalidRequest
 	}
 	if code == NoError && r.Replica.ID == n.cfg.Self.ID {
@@ -294,7 +295,10 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	}
 	l := n.leader
 	diverging, snapshot := n.log.validate(r.Offset, r.LastFetchedEpoch)
-	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r, in.Conn) {
+	p := l.voter(r.Replica)
+	// The offset tells whether a voter has lost records if its log is a prefix of this one, or is shorter than it once was.
+	offsetTells := p != nil && (snapshot == nil || r.Offset < p.maxAcked)
+	if offsetTells && diverging == nil && n.checkRollback(p, r, in.Conn) {
 		empty := FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start}
 		if snapshot != nil {
 			// The logs could not be compared, so the follower must not treat any record as committed.

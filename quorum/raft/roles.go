@@ -27,8 +27,7 @@ func (n *Node) start() {
 		if n.electable() {
 			n.becomeResigned(nil)
 		}
-	case s.Voted.ID == n.cfg.Self.ID && s.Voted.ID != None && n.electable() && !n.full && s.Leader == None && n.reaches(n.missingCommitted) &&
-		(s.Voted.DirectoryID.IsZero() || s.Voted.DirectoryID == n.cfg.Self.DirectoryID):
+	case s.votedFor(n.cfg.Self) && s.Leader == None && n.fitToLead():
 		n.standForElection()
 	case s.Leader != None && len(n.endpointsOf(s.Leader)) > 0:
 		n.becomeFollower(s.Epoch, s.Leader, n.endpointsOf(s.Leader))
@@ -68,12 +67,20 @@ func (n *Node) unattachedTimer() Instant {
 	return n.randomElectionTimeout()
 }
 
+func (s ElectionState) votedFor(replica ReplicaKey) bool {
+	return s.Voted.ID != None && s.Voted.names(replica)
+}
+
+func (r Role) followerOrProspective() bool { return r == Follower || r == Prospective }
+
 // observe applies the epoch, and the leader if any, that a message names. Lower epochs are ignored. It
 // returns false if the message contradicts what is known about the epoch. Its sender then belongs to
 // another quorum or uses a duplicate id, and the caller must ignore the whole message.
 func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	leaderless := leader == None
-	if leader != None && leader == n.cfg.Self.ID && (epoch > n.state.Epoch || epoch == n.state.Epoch && n.state.Leader != leader) {
+	namesThisNode := leader != None && leader == n.cfg.Self.ID
+	isNews := epoch > n.state.Epoch || (epoch == n.state.Epoch && n.state.Leader != leader)
+	if namesThisNode && isNews {
 		if n.electable() {
 			return n.onNamedLeader(epoch)
 		}

@@ -74,13 +74,17 @@ type ownEpochs struct {
 // detectOwnRollback checks whether a fetched batch proves that this replica's disk was rolled back.
 func (n *Node) detectOwnRollback(b Batch) {
 	m, was := &n.ownEpochs, n.cfg.State
-	if was.Leader != None && was.Leader == n.cfg.Self.ID && b.Epoch == was.Epoch && b.BaseOffset >= m.offset {
+	wroteIt := was.Leader != None && was.Leader == n.cfg.Self.ID && b.Epoch == was.Epoch
+	if wroteIt && b.BaseOffset >= m.offset {
 		m.offset, m.bytes = b.LastOffset+1, m.bytes+b.Bytes
 	}
 	// A leader replicates up to maxGroup bytes before it flushes them, so a power failure can lose that
 	// much. Having lost more than twice as much proves a rollback. So does a record of this replica's
 	// election in an epoch that it does not remember leading.
-	if !m.told && !n.repaired() && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
+	lostTooMuch := m.bytes > 2*maxGroup
+	forgotElection := b.Epoch > m.epoch && n.opensOwnEpoch(b)
+	rolledBack := lostTooMuch || forgotElection
+	if rolledBack && !m.told && !n.repaired() {
 		m.told, n.rollback = true, &WentBack{Voter: n.cfg.Self, Acknowledged: Unknown, End: n.cfg.Log.End}
 	}
 }
@@ -94,7 +98,9 @@ func (n *Node) opensOwnEpoch(b Batch) bool {
 	self := n.cfg.Self
 	change, ok := b.Control[0].(LeaderChange)
 	entry, _ := n.voters.current().ByID(self.ID)
-	return ok && change.Leader == self.ID && slices.Contains(change.Granting, self.ID) && entry.Key == self && !self.DirectoryID.IsZero()
+	electsNode := ok && change.Leader == self.ID && slices.Contains(change.Granting, self.ID)
+	sameDisk := entry.Key == self && !self.DirectoryID.IsZero()
+	return electsNode && sameDisk
 }
 
 // learnCommitted records the leader's high watermark as a committed position, and whether this log
@@ -114,7 +120,8 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	// Also replace a persisted position that is beyond this leader's high watermark. Such a position was
 	// only an upper bound, stored when a corrupt log was discarded, or it came from the leader of another
 	// quorum.
-	if first && !n.reaches(n.missingCommitted) || committed.Compare(n.savedMissing) < 0 {
+	savedTooHigh := committed.Compare(n.savedMissing) < 0
+	if (first && !n.reaches(n.missingCommitted)) || savedTooHigh {
 		n.savedMissing = n.missingCommitted
 		if n.flushed < n.log.end {
 			n.savedMissing = committed // a power failure can still lose the records; clearMissing waits for the flush
@@ -126,8 +133,9 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 // onLateFetch takes the high watermark from the response to a Fetch that has timed out. It may be the
 // only response that this process gets from its leader.
 func (n *Node) onLateFetch(r FetchResponse) {
-	ours := r.TopError == NoError && r.Error == NoError && r.Epoch == n.state.Epoch && r.Leader == n.state.Leader
-	if !ours || n.learnedCommitted || r.HighWatermark <= n.log.end || n.role != Follower && n.role != Prospective {
+	fromOwnLeader := r.succeeded() && r.Epoch == n.state.Epoch && r.Leader == n.state.Leader
+	isNews := !n.learnedCommitted && r.HighWatermark > n.log.end
+	if !fromOwnLeader || !isNews || !n.role.followerOrProspective() {
 		return
 	}
 	n.learnCommitted(r.HighWatermark, r.Diverging != nil)

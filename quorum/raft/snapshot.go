@@ -60,8 +60,10 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 // deposed leader's uncommitted records may have a higher epoch than the longer run of records that was
 // committed instead.
 func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
-	possible := id.Offset > 0 && id.Offset <= maxOffset && id.Epoch >= 0 && id.Epoch <= n.state.Epoch
-	if !possible || id.Offset <= n.everCommitted() || n.log.holds(id) {
+	possibleOffset := id.Offset > 0 && id.Offset <= maxOffset
+	possibleEpoch := id.Epoch >= 0 && id.Epoch <= n.state.Epoch
+	notNeeded := id.Offset <= n.everCommitted() || n.log.holds(id)
+	if !possibleOffset || !possibleEpoch || notNeeded {
 		return false
 	}
 	n.download = &download{id: id, size: Unknown}
@@ -71,10 +73,14 @@ func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
 // onSnapshotFound starts downloading the snapshot that LearnSnapshot found, if that allows deleting
 // older records.
 func (n *Node) onSnapshotFound(id *OffsetAndEpoch) {
-	if id == nil || id.Offset > n.committed || n.log.latest != nil && id.Offset <= n.log.latest.Offset || !n.log.holds(*id) {
+	if id == nil {
 		return
 	}
-	n.download = &download{id: *id, size: Unknown}
+	coversOwnLog := id.Offset <= n.committed && n.log.holds(*id)
+	newer := n.log.latest == nil || id.Offset > n.log.latest.Offset
+	if coversOwnLog && newer {
+		n.download = &download{id: *id, size: Unknown}
+	}
 }
 
 // onLearnSnapshot makes the next Fetch ask for offset 0, to which a leader responds with its newest
@@ -126,12 +132,15 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 	if !n.fetchAnswered(c, correlation, &r.Header) || d == nil {
 		return
 	}
+	resized := r.Snapshot == d.id && d.size != Unknown && r.Size != d.size
+	requested := r.Snapshot == d.id && r.Position == d.position
+	withinFile := r.Bytes > 0 && int64(r.Bytes) <= r.Size-r.Position
 	switch {
 	case d.whole(): // any response to a keep-alive shows that the leader is alive
 		n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 	case r.Error == SnapshotNotFound, r.Error == NoError && (r.Snapshot.Offset < 0 || r.Snapshot.Epoch < 0):
 		n.dropDownload() // the leader has deleted the snapshot; the next Fetch response names a newer one
-	case r.Error == PositionOutOfRange, r.Error == NoError && d.size != Unknown && r.Size != d.size && r.Snapshot == d.id:
+	case r.Error == PositionOutOfRange, r.Error == NoError && resized:
 		n.dropDownload() // the leader's snapshot file has changed since the download began
 		n.fetchMissed(true)
 		return
@@ -139,7 +148,7 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 		n.backOff(c)
 		n.fetchMissed(true)
 		return
-	case r.Snapshot != d.id || r.Position != d.position || r.Bytes < 1 || int64(r.Bytes) > r.Size-r.Position:
+	case !requested || !withinFile:
 		n.fetchMissed(true) // the response does not match the request
 		return
 	default:

@@ -144,7 +144,8 @@ func (n *Node) alone() bool { return n.isVoter() && len(n.voters.current()) == 1
 // After a disk rollback, a majority of the voters may lack committed records. The leader then stays
 // until they have caught up, because it can never be elected again to supply those records.
 func (n *Node) removed() bool {
-	return n.role == Leader && !n.isVoter() && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
+	removalCommitted := !n.isVoter() && n.voters.offset() < n.highWatermark
+	return n.role == Leader && removalCommitted && n.leader.majorityHas(n.highWatermark)
 }
 
 // sameSlice reports whether a and b share their backing array. Voter sets are immutable, so that is a cheap test for "unchanged".

@@ -76,7 +76,9 @@ func (r *Replica) receive(e Fetched) {
 		r.out.Dropped = append(r.out.Dropped, fmt.Errorf("records of a Fetch in epoch %d: %w", r.epoch, err))
 	}
 	e.Response.Batches = batches
-	if h := e.Response.Header; h.TopError == raft.NoError && h.Error == raft.NoError && h.Epoch == r.epoch && e.Response.HighWatermark >= 0 {
+	h := e.Response.Header
+	fromOwnLeader := h.TopError == raft.NoError && h.Error == raft.NoError && h.Epoch == r.epoch
+	if fromOwnLeader && e.Response.HighWatermark >= 0 {
 		r.integrity.redundant = true
 	}
 	if d := e.Response.Diverging; d != nil {

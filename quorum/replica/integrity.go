@@ -109,7 +109,9 @@ func (r *Replica) keepIntegrity() {
 	if r.now >= i.next {
 		r.startScrubStep()
 	}
-	if i.quarantined && (i.redundant || r.epochCommitted) && (r.reserve.Below || r.tight()) {
+	othersHaveTheData := i.redundant || r.epochCommitted
+	lowOnSpace := r.reserve.Below || r.tight()
+	if i.quarantined && othersHaveTheData && lowOnSpace {
 		i.quarantined = false // free space is more urgent than keeping the files for inspection
 		r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: r.dir.DeleteQuarantined, done: func(error) {}})
 	}

@@ -144,9 +144,11 @@ func (r *Replica) snapshotDue() raft.Instant {
 	if s.making != nil || r.node.Settled() <= s.newest.ID.Offset {
 		return raft.Never
 	}
+	grown := s.since >= o.growth(s.newest.Size)
+	freesSpace := r.reserve.Below || (r.tight() && s.since >= s.newest.Size/8) // retention deletes only what a snapshot covers
 	switch due := s.at.Add(o.Interval); {
-	case o.Bytes > 0 && (s.since >= o.growth(s.newest.Size) || r.reserve.Below || r.tight() && s.since >= s.newest.Size/8):
-		return s.notBefore // a snapshot lets retention free space on a full disk
+	case o.Bytes > 0 && (grown || freesSpace):
+		return s.notBefore
 	case r.nearLimit():
 		return max(s.notBefore, s.at.Add(snapshotPause))
 	case o.Interval > 0:
