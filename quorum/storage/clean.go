@@ -89,14 +89,17 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		return p.until > o.Now && o.ReadBytes > 0 && l.sizeWithin(p.ID.Offset, newest.ID.Offset) <= o.ReadBytes
 	}
 	due := func(p *checkpoint) bool {
-		return o.MaxBytes > 0 && bytes+l.sizeFrom(floor) > o.MaxBytes || o.MaxAge > 0 && time.Duration(o.Now-p.seen) > o.MaxAge
+		overSize := o.MaxBytes > 0 && bytes+l.sizeFrom(floor) > o.MaxBytes
+		overAge := o.MaxAge > 0 && time.Duration(o.Now-p.seen) > o.MaxAge
+		return overSize || overAge
 	}
 	// While the oldest checkpoint is over a limit, drop the log before it. If that is not enough, drop the
 	// checkpoint too, and repeat with the next one.
 	kept := slices.Clone(c.list)
 	for kept[0].ID.Offset <= o.HighWatermark && due(kept[0]) {
 		floor = kept[0].ID.Offset
-		if len(kept) == 1 || read(kept[0]) || kept[1].ID.Offset > o.HighWatermark || !due(kept[0]) {
+		replaced := len(kept) > 1 && kept[1].ID.Offset <= o.HighWatermark
+		if !replaced || read(kept[0]) || !due(kept[0]) {
 			break
 		}
 		gone = append(gone, kept[0])

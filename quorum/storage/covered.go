@@ -46,7 +46,9 @@ func DamageIsCovered(fsys vfs.FS, logDir string, snapshot raft.OffsetAndEpoch) (
 func (r *recoverer) findUncovered(failure error) *uncovered {
 	e, segments := r.extent(), r.log.segments
 	end := e.Snapshot.Offset
-	if !IsToken(failure, LogCorrupt) || e.Segments == 0 || e.Start >= end || e.Committed.Offset < end {
+	partlyCovered := e.Segments > 0 && e.Start < end
+	madeFromThisLog := e.Committed.Offset >= end
+	if !IsToken(failure, LogCorrupt) || !partlyCovered || !madeFromThisLog {
 		return nil
 	}
 	i := len(segments) - 1
@@ -109,29 +111,50 @@ func findEnd(s *segment, offset int64) (position int64, found bool) {
 	return sc.position, next == offset
 }
 
-// skipDamage returns the position and the offset at which a segment continues after an invalid batch, which
-// should have the given base offset.
+// skipDamage returns the position and the offset at which a segment continues after an invalid batch, which should have the
+// given base offset. There are three cases. H is the invalid batch's header, and "claimed" is where its length says that it ends.
+//
+//	Last batch: no valid batch follows.
+//
+//	  at            claimed = size
+//	  | H | records |
+//
+//	Wrong length: a valid batch begins before the claimed end.
+//
+//	  at            next         claimed
+//	  | H | records | valid batch ... |
+//
+//	Damaged range: the next valid batch is at or after the claimed end, or H itself is damaged.
+//
+//	  at            claimed     next
+//	  | H | records | ... lost ... | valid batch
 func skipDamage(f io.ReaderAt, at, size, base int64) (position, offset int64, found bool) {
-	position, err := NextBatch(f, at, size, base)
+	next, err := NextBatch(f, at, size, base)
 	if err != nil {
 		return 0, 0, false
 	}
 	h, err := headerAt(f, at)
-	plausible, end := err == nil && h.BaseOffset == base, at+int64(h.Size)
-	if position == size {
-		// Unless the invalid batch fills the rest of the file, the damage may have wiped out acknowledged
-		// batches after it.
-		return size, h.NextOffset(), plausible && end == size
+	headerPlausible := err == nil && h.BaseOffset == base
+	claimed := at + int64(h.Size)
+	lastBatch := next == size
+	wrongLength := headerPlausible && next < claimed
+	switch {
+	case lastBatch:
+		// Unless the invalid batch fills the rest of the file, the damage may have wiped out acknowledged batches after it.
+		return size, h.NextOffset(), headerPlausible && claimed == size
+	case wrongLength && !hasCRC(f, at, next, h.CRC):
+		return 0, 0, false // more than the length is wrong, so the valid batch may be part of a record's value
+	default: // only the length is wrong, or a range is damaged
+		following, err := headerAt(f, next)
+		return next, following.BaseOffset, err == nil && following.BaseOffset > base
 	}
-	if plausible && position < end {
-		// Either only the length is wrong, or the valid batch is part of a record's value.
-		sum := crc32.New(castagnoli)
-		if _, err := io.Copy(sum, io.NewSectionReader(f, at+crcFrom, position-at-crcFrom)); err != nil || sum.Sum32() != h.CRC {
-			return 0, 0, false
-		}
-	}
-	next, err := headerAt(f, position)
-	return position, next.BaseOffset, err == nil && next.BaseOffset > base
+}
+
+// hasCRC reports whether the bytes between two positions, taken as one batch, have the checksum.
+func hasCRC(f io.ReaderAt, from, to int64, crc uint32) bool {
+	sum := crc32.New(castagnoli)
+	_, err := io.Copy(sum, io.NewSectionReader(f, from+crcFrom, to-from-crcFrom))
+	return err == nil && sum.Sum32() == crc
 }
 
 // dropCovered begins a segment at the end of the snapshot, and moves all earlier ones to a quarantine

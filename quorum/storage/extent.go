@@ -72,7 +72,8 @@ func (e Extent) LacksCommitted() bool { return e.Last().Offset < e.Committed.Off
 func (e Extent) ContradictsCommitted() (raft.Epoch, bool) {
 	c := e.Committed
 	epoch := epochBefore(e.Epochs, c.Offset)
-	return epoch, c.Epoch > 0 && e.Start < c.Offset && c.Offset <= e.End && epoch != c.Epoch
+	inLog := e.Start < c.Offset && c.Offset <= e.End
+	return epoch, c.Epoch > 0 && inLog && epoch != c.Epoch
 }
 
 // LacksSnapshot reports whether no checkpoint holds the records before the start of the log.
