@@ -164,6 +164,7 @@ linters:
       forbid:
         - {pattern: '^(fmt\.Print(|f|ln)|print|println)$', msg: "use the logger, or return a string"}
         - {pattern: '^time\.(Now|Since|Until|After|Sleep|NewTimer|NewTicker|AfterFunc)$', msg: "take the clock or the instant as an argument"}
+        - {pattern: '^vfs\.(NewMem|WithFaults|Mount|Sub)$', msg: "only for tests: the linker leaves these file systems out unless shipped code uses them"}
     ginkgolinter:
       forbid-focus-container: true
     gosec:
@@ -213,6 +214,7 @@ linters:
       - {path: '(^|/)(quorum/(server|internal/testing|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack|internal/testing)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
       - {path: '_test\.go$', text: 'time\.', linters: [forbidigo]}
+      - {path: '_test\.go$|(^|/)(quorum/(sim|internal/testing)|controllers/podrunner)/', text: 'vfs\.', linters: [forbidigo]}
     warn-unused: true
 issues:
   max-issues-per-linter: 0

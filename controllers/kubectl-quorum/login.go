@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -36,11 +37,7 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 		}
 		return fmt.Errorf("%s requires authentication: %w; or set --%s to a user's %s", mq.Name, err, flag, file)
 	}
-	memory := withLogin{c.env.FS, vfs.NewMem()}
-	if err := vfs.WriteFile(memory.login, loginFile, text); err != nil {
-		return err
-	}
-	c.env.FS = memory
+	c.env.FS = withLogin{c.env.FS, text}
 	return cmd.Flags().Set(flag, loginFile)
 }
 
@@ -78,12 +75,21 @@ const loginFile = "/the user's Secret"
 // disk.
 type withLogin struct {
 	vfs.FS
-	login vfs.FS
+	login []byte
 }
 
 func (w withLogin) Open(name string) (vfs.File, error) {
 	if name == loginFile {
-		return w.login.Open(name)
+		return memoryFile{content: bytes.NewReader(w.login)}, nil
 	}
 	return w.FS.Open(name)
 }
+
+// memoryFile has the methods that vfs.ReadFile needs.
+type memoryFile struct {
+	vfs.File
+	content *bytes.Reader
+}
+
+func (f memoryFile) ReadAt(p []byte, at int64) (int, error) { return f.content.ReadAt(p, at) }
+func (f memoryFile) Close() error                           { return nil }
