@@ -232,14 +232,23 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	}
 	page.until(`document.querySelectorAll("#voters details").length === 3 && document.querySelectorAll("#observers details").length === 1`)
 
-	if *picture != "" { // wait until the chart has enough data
-		appending, stop := context.WithCancel(t.Context())
-		client := exec.CommandContext(appending, binary, "append", "--bootstrap", quorum.Client[0])
-		client.Stdin = &tide{began: time.Now()}
-		if err := client.Start(); err != nil {
+	background := func(stdin io.Reader, arguments ...string) {
+		t.Helper()
+		c := exec.CommandContext(t.Context(), binary, arguments...)
+		c.Stdin = stdin
+		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		defer func() { stop(); _ = client.Wait() }()
+		t.Cleanup(func() { _ = c.Wait() }) // the test's context has killed it
+	}
+	background(nil, "backup", "run", t.TempDir(), "--scratch", t.TempDir(), "--bootstrap-controller", quorum.Controller[0])
+	page.until(`[...document.querySelectorAll("#observers b")].map(b => b.textContent).join() === "node 1000,backup"`)
+
+	if *picture != "" { // wait until the chart has enough data
+		background(&tide{began: time.Now()}, "append", "--bootstrap", quorum.Client[0])
+		for range 3 {
+			background(nil, "read", "--follow", "--bootstrap", quorum.Client[0])
+		}
 		time.Sleep(90 * time.Second)
 		page.until(`document.querySelector("#rate").textContent !== "0"`)
 	}
