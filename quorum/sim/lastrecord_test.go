@@ -34,7 +34,7 @@ func TestDeletesUnderFaults(t *testing.T) {
 var lastRecordBugs = []planted{
 	{
 		name: "the last tombstone expires", within: 40, finds: []string{"EndsWithRecord"}, arrange: withDeletes,
-		edits: []edit{{"storage/compact.go", "|| r.Offset == c.recordEnd-1)", "|| r.Offset == c.recordEnd-1 && !BUG)"}},
+		edits: []edit{{"storage/compact.go", "|| r.Offset == c.recordEnd-1 {", "|| r.Offset == c.recordEnd-1 && !BUG {"}},
 	},
 	{
 		name: "a recovery copies no record", within: 10, finds: []string{"EndsWithRecord"}, arrange: withDeletes,

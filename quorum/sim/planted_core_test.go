@@ -219,7 +219,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 	},
 	{
 		name: "a compaction keeps of older snapshots only what is new", within: 20, finds: []string{"ConsistentCommittedData"},
-		edits:   []edit{{"storage/compact.go", "return (!ok || newest <= r.Offset)", "return (!ok && !BUG || ok && newest <= r.Offset)"}},
+		edits:   []edit{{"storage/compact.go", "ok && newest > r.Offset {", "ok && newest > r.Offset || !ok && BUG {"}},
 		arrange: manySnapshots,
 	},
 	{

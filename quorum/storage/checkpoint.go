@@ -82,6 +82,8 @@ type checkpoint struct {
 	// sum is the CRC-32C of the whole file. During validation, it covers only the batches seen so far.
 	sum      uint32
 	controls []raft.ControlRecord // the KRaftVersion and Voters records in the file
+	// tombstonesFrom is Compacted.TombstonesFrom if this process has created the checkpoint. The file does not have it.
+	tombstonesFrom *int64
 
 	// The fields below decide when the checkpoint is deleted. They are guarded by checkpoints.mu.
 	asked bool         // a FetchSnapshot has read the file since the last BeginClean
@@ -99,6 +101,31 @@ func (c *checkpoint) placed() []raft.ControlAt {
 		placed = append(placed, raft.ControlAt{Offset: c.ID.Offset - 1, Record: r})
 	}
 	return placed
+}
+
+// Compacted tells what compaction has removed from the topic.
+type Compacted struct {
+	End int64 // the end of the newest checkpoint; 0 if there is none
+	// TombstonesFrom is an offset from which no tombstone has expired. It may be higher than necessary.
+	TombstonesFrom int64
+}
+
+// Compacted describes the newest checkpoint. Any goroutine may call it.
+func (d *Dir) Compacted() Compacted {
+	c := &d.checkpoints
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.list) == 0 {
+		return Compacted{}
+	}
+	newest := c.list[len(c.list)-1]
+	switch {
+	case newest.tombstonesFrom != nil:
+		return Compacted{newest.ID.Offset, *newest.tombstonesFrom}
+	case newest.Groups != nil: // only control records follow RecordEnd
+		return Compacted{newest.ID.Offset, newest.Groups.RecordEnd}
+	}
+	return Compacted{newest.ID.Offset, newest.ID.Offset}
 }
 
 // maxIndex limits the entries in a checkpoint's index. In a larger checkpoint, each entry covers more

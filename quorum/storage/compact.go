@@ -41,6 +41,8 @@ type Compaction struct {
 	base     *checkpoint // the checkpoint to build on; nil if there is none yet
 	from     int64       // offset where the base ends
 	canceled atomic.Bool
+	// tombstonesFrom is the offset after the last tombstone that this or an earlier compaction may have removed.
+	tombstonesFrom int64
 
 	pacer    vfs.Pacer
 	stepSize int   // bytes read in the current step
@@ -73,7 +75,8 @@ func (d *Dir) BeginCompaction(o CompactOptions) (*Compaction, error) {
 	o.UpTo = min(o.UpTo, d.Log.FlushedEnd()) // else a crash could leave the log shorter than its checkpoint
 	c := &Compaction{d: d, o: o, base: d.checkpoints.newest(), producers: map[int64]*[keptBatches]int64{}}
 	if c.base != nil {
-		c.from = c.base.ID.Offset
+		// A checkpoint that is newer than the base gives a higher offset, which is safe.
+		c.from, c.tombstonesFrom = c.base.ID.Offset, d.Compacted().TombstonesFrom
 	}
 	if o.UpTo <= c.from {
 		c.release()
@@ -126,6 +129,7 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	if err := c.d.Log.persistCommitted(c.id.Offset); err != nil {
 		return CheckpointInfo{}, err
 	}
+	w.seen.tombstonesFrom = new(c.tombstonesFrom)
 	if err := p.finish(&w.seen.checkpoint); err != nil {
 		return CheckpointInfo{}, err
 	}
@@ -295,10 +299,16 @@ func (c *Compaction) write(w *compactWriter) error {
 			if r.Key == nil {
 				return true
 			}
-			newest, ok := c.keys.get(r.Key)
+			if newest, ok := c.keys.get(r.Key); ok && newest > r.Offset {
+				return false
+			}
 			// The last record stays even if it is an expired tombstone, because many applications count as
 			// loaded only once they have received it.
-			return (!ok || newest <= r.Offset) && (r.Value != nil || !expired || r.Offset == c.recordEnd-1)
+			if r.Value != nil || !expired || r.Offset == c.recordEnd-1 {
+				return true
+			}
+			c.tombstonesFrom = max(c.tombstonesFrom, r.Offset+1)
+			return false
 		})
 		if err != nil {
 			return fault(LogCorrupt, "%s: batch at offset %d: %v", c.d.Log.dir, b.BaseOffset, err)

@@ -384,9 +384,18 @@ func (h *history) parse(p []byte, from int64) (seen []entry, next int64) {
 type reader struct {
 	next  int64
 	state map[string]string
+	asOf  int64 // the end of the snapshot that its first records are from
 }
 
+// poll starts over, as a Table does, if a tombstone of one of its keys may have expired.
 func (r *reader) poll(h *history, maxBytes int) bool {
+	c := h.d.Compacted()
+	if len(r.state) > 0 && c.TombstonesFrom > max(r.next, r.asOf) {
+		*r = reader{state: map[string]string{}}
+	}
+	if len(r.state) == 0 {
+		r.asOf = c.End
+	}
 	p, err := h.d.ReadFrom(nil, r.next, maxBytes, h.d.Log.FlushedEnd())
 	if err != nil {
 		h.t.Fatal(err)
@@ -501,7 +510,7 @@ func runHistory(t *testing.T, seed uint64) int {
 			final[e.key] = e.value
 		}
 	}
-	if !slow && !maps.Equal(h.reader.state, final) {
+	if !maps.Equal(h.reader.state, final) {
 		t.Fatalf("a client that read all along has\n%v\nwant\n%v", h.reader.state, final)
 	}
 	mustClose(t, h.d)
