@@ -7,6 +7,8 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,4 +118,29 @@ func TestEncryptionAuthenticatesTheHeader(t *testing.T) {
 	o, err := parseObject("a", withHeader(encoded, `"offset":5`, `"offset":4`))
 	must(t, err)
 	wantError(t, o.decrypt(keys), "was modified")
+}
+
+func TestDecodedHeaderIsAtMostAFewTimesItsSize(t *testing.T) {
+	genuine := header{Name: "a", Manifest: &manifest{Origin: strings.Repeat(",", MaxNameBytes), Pieces: []piece{{}}}}
+	for range 50_000 {
+		genuine.Marks = append(genuine.Marks, mark{Time: 1, Offset: 1})
+	}
+	encoded := newEncoder(Key{}).encode(genuine, nil)
+	_, err := parseObject("a", encoded)
+	must(t, err)
+
+	small := newEncoder(Key{}).encode(header{Name: "a", Marks: []mark{{}}, Manifest: genuine.Manifest}, nil)
+	for _, list := range []string{`"pieces":[`, `"marks":[`} {
+		for _, entry := range []string{"{},", "null,", "0,"} {
+			dense := withHeader(small, list, list+strings.Repeat(entry, 400_000))
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			_, err := parseObject("a", dense)
+			runtime.ReadMemStats(&after)
+			wantError(t, err, "too many entries")
+			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > uint64(len(dense)) {
+				t.Errorf("%s%s…: %d bytes were allocated for a header of %d", list, entry, allocated, len(dense))
+			}
+		}
+	}
 }

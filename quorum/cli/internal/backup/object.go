@@ -31,6 +31,10 @@ const (
 	maxBodyBytes = record.MaxSize
 	// maxHeaderBytes limits a header. It is enough for the manifest of a base of about 90 GiB.
 	maxHeaderBytes = 2 << 20
+	// A header has at most one comma for every minBytesPerComma bytes, apart from those in its names. That bounds the
+	// memory of a decoded header to a few times its size. The densest part of a real one is a list of marks.
+	minBytesPerComma = 10
+	freeCommas       = 8 * MaxNameBytes
 	// MaxNameBytes limits each name in a manifest.
 	MaxNameBytes = 1024
 
@@ -176,6 +180,10 @@ func parseObject(name string, data []byte) (*object, error) {
 	o.line, o.body, _ = bytes.Cut(content, []byte("\n"))
 	if len(o.line) > maxHeaderBytes {
 		return nil, damaged(name, "has no header of at most %d bytes", maxHeaderBytes)
+	}
+	// An empty list entry takes three bytes of text, and many more once it is decoded.
+	if entries := bytes.Count(o.line, []byte(",")); entries > freeCommas+len(o.line)/minBytesPerComma {
+		return nil, damaged(name, "has no valid header: its %d bytes hold too many entries", len(o.line))
 	}
 	err := json.Unmarshal(o.line, &o.header)
 	switch sum := sha256.Sum256(content); {
