@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"strings"
 	"time"
@@ -185,24 +186,43 @@ func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error
 // requestBetween is like request, but uses at most the version highest. It extends the timeout by
 // wait, the time for which the member may hold the request.
 func (k *conn) requestBetween(req kmsg.Request, lowest, highest int16, wait time.Duration, resp kmsg.Response) error {
+	if err := k.send(req, lowest, highest); err != nil {
+		return err
+	}
+	return k.receive(req, wait, resp)
+}
+
+func formatRequest(req kmsg.Request, correlation int32) []byte {
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, correlation)
+}
+
+// send writes a request in the newest version that the member supports in a range.
+func (k *conn) send(req kmsg.Request, lowest, highest int16) error {
 	version, ok := k.versions.Pick(req.Key(), lowest, highest)
 	if !ok {
 		return fmt.Errorf("does not serve %s version %d or newer", kmsg.NameForKey(req.Key()), lowest)
 	}
 	req.SetVersion(version)
-	resp.SetVersion(version)
-	k.next++
+	k.next = (k.next + 1) & math.MaxInt32
 	k.broken = true
 	k.setDeadline(k.SetWriteDeadline, 0)
-	if _, err := k.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, k.next)); err != nil {
-		return err
-	}
+	_, err := k.Write(formatRequest(req, k.next))
+	return err
+}
+
+// receive reads the response to the request that was sent last.
+func (k *conn) receive(req kmsg.Request, wait time.Duration, resp kmsg.Response) (err error) {
+	resp.SetVersion(req.GetVersion())
 	k.setDeadline(k.SetReadDeadline, wait)
-	frame, err := transport.ReadFrame(k.in)
-	if err != nil {
-		return err
+	var frame []byte
+	got := int32(hurryCorrelation)
+	for got == hurryCorrelation {
+		if frame, err = transport.ReadFrame(k.in); err != nil {
+			return err
+		}
+		got, _ = wire.ReadCorrelation(frame)
 	}
-	if got, _ := wire.ReadCorrelation(frame); got != k.next {
+	if got != k.next {
 		return fmt.Errorf("responded to request %d instead of %d", got, k.next)
 	}
 	k.broken = false

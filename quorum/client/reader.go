@@ -43,6 +43,8 @@ const (
 type reader struct {
 	requester *requester
 	position  cursor
+	ofTable   bool   // the reader sends a wire.Filter to members that serve one
+	prefix    string // of that filter
 
 	conn         *conn
 	replica      string // address of the member that the reader was redirected to; empty: the leader
@@ -53,6 +55,8 @@ type reader struct {
 	// Other goroutines may set these.
 	wanted      atomic.Int64              // a caller waits for the reader to reach this committed offset
 	leaderUntil atomic.Pointer[time.Time] // until this time the reader fetches only from the leader
+	// filteredWait is the connection of the Fetch in flight, if only a record of the prefix ends its wait.
+	filteredWait atomic.Pointer[conn]
 }
 
 // fetched is the result of one Fetch.
@@ -63,7 +67,14 @@ type fetched struct {
 	batches   []record.Batch // without control batches
 	end       int64          // the high watermark of the member that responded
 	logStart  int64
-	gap       bool // compaction has removed records, so the batches are from a snapshot
+	gap       bool       // compaction or a recovery may have removed records after the offset from
+	scan      *wire.Scan // nil unless the member has served a Table's filter
+}
+
+// fetchResponse is what a Fetch response says about the quorum's partition.
+type fetchResponse struct {
+	kmsg.FetchResponseTopicPartition
+	scan *wire.Scan
 }
 
 func (q *requester) newReader(from int64) *reader {
@@ -114,7 +125,7 @@ func (r *reader) next(ctx context.Context) (f fetched, err error) {
 
 func (r *reader) nextOfCopy(ctx context.Context) (fetched, error) {
 	requested := time.Now()
-	var p kmsg.FetchResponseTopicPartition
+	var p fetchResponse
 	err := r.conn.during(ctx, func() (err error) {
 		p, err = r.fetch(r.conn, fetchVersion, 0)
 		return err
@@ -145,15 +156,15 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	}
 	// Return to the leader only once the wanted offset is reached, because a table may have to restart its
 	// load if the member changes.
-	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load()
+	mayMove := time.Since(r.replicaSince) > stayOnReplica && !r.isBehind()
 	if !verified || version == fetchVersionNoRedirect || mayMove {
 		r.replica = ""
 	}
 	wait := fetchWait
-	if !verified && r.position.offset >= r.wanted.Load() {
+	if !verified && !r.isBehind() {
 		wait = 0 // a caller may be waiting only for the position to be verified, not for records
 	}
-	var p kmsg.FetchResponseTopicPartition
+	var p fetchResponse
 	err = r.on(ctx, t, func(k *conn) (err error) {
 		if !verified {
 			if err := r.requester.verify(k, r.position, t.epoch); err != nil {
@@ -175,10 +186,11 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 		return r.attempt(ctx)
 	}
 	r.redirects = 0
-	if r.replica != "" && len(p.RecordBatches) == 0 && r.position.offset < r.wanted.Load() {
+	f, err := r.parse(p)
+	if err == nil && r.replica != "" && r.position.offset == f.from && r.isBehind() {
 		r.preferLeader()
 	}
-	return r.parse(p)
+	return f, err
 }
 
 // redirect moves to the member that a response names. Any member may name one, to shed load or because it is stopping.
@@ -287,7 +299,7 @@ func (q *requester) verify(k *conn, c cursor, epoch int32) error {
 
 // fetch sends one Fetch. The request carries the epoch in which the position was verified, so a member
 // rejects it after any later election.
-func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchResponseTopicPartition, error) {
+func (r *reader) fetch(k *conn, version int16, wait time.Duration) (fetchResponse, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch = r.position.epoch
 	p.FetchOffset = r.position.offset
@@ -307,7 +319,12 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 		// an election that ends the wait, but a silent observer does not.
 		extra -= k.timeout / 2
 	}
-	err := k.requestBetween(req, fetchVersionNoRedirect, version, extra, resp)
+	var err error
+	if r.ofTable && k.versions.Filters {
+		err = r.fetchFiltered(k, req, version == fetchVersionNoRedirect, func() error { return k.receive(req, extra, resp) })
+	} else {
+		err = k.requestBetween(req, fetchVersionNoRedirect, version, extra, resp)
+	}
 	if err == nil {
 		err = checkFor(readingRoles, resp.ErrorCode, nil)
 	}
@@ -315,9 +332,9 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 		err = errNoPartition
 	}
 	if err != nil {
-		return kmsg.FetchResponseTopicPartition{}, err
+		return fetchResponse{}, err
 	}
-	got := resp.Topics[0].Partitions[0]
+	got := fetchResponse{resp.Topics[0].Partitions[0], wire.ScanOf(resp)}
 	if got.ErrorCode != 0 && resp.ThrottleMillis > 0 {
 		return got, check(got.ErrorCode, new("the member has as many readers as max.connections allows: add observers"))
 	}
@@ -329,9 +346,9 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 }
 
 // parse checks the batches of a response, and advances the reader's position past all of them,
-// including batches without records.
-func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
-	f := fetched{member: r.conn.address, from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset}
+// including batches without records and those that the filter has left out.
+func (r *reader) parse(p fetchResponse) (fetched, error) {
+	f := fetched{member: r.conn.address, from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset, scan: p.scan}
 	next, epoch := r.position.offset, r.position.lastEpoch
 	for b, err := range record.All(p.RecordBatches) {
 		if err != nil {
@@ -348,6 +365,15 @@ func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
 		next, epoch = b.NextOffset(), int32(b.Epoch)
 		if !b.IsControl() {
 			f.batches = append(f.batches, b)
+		}
+	}
+	if s := p.scan; s != nil {
+		if s.Next > next {
+			next, epoch = s.Next, int32(s.Epoch)
+		}
+		f.gap = s.SnapshotEnd > 0 || next/record.JumpUnit > f.from/record.JumpUnit
+		if m := r.requester.monitor; next > f.from && m.reading.Load() > 0 {
+			m.attempted(true) // the monitor cannot tell that from the size of the response
 		}
 	}
 	r.position.offset, r.position.lastEpoch = next, epoch

@@ -41,7 +41,7 @@ type Table struct {
 
 // TableOptions configure a Table. The zero value loads all keys.
 type TableOptions struct {
-	// Prefix limits the table to the keys that start with it. The client filters them, so it saves memory but no traffic.
+	// Prefix limits the table to the keys that start with it. Members of 0.5.0 or later send little else.
 	Prefix string
 	// IdleTimeout makes OpenTable, Sync and the writes fail with a *SilenceError after this long without progress. 0: only
 	// their context limits them.
@@ -102,6 +102,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	}
 	t.ends <- sharedEnd{}
 	t.reader = t.requester.newReader(0)
+	t.reader.ofTable, t.reader.prefix = true, o.Prefix
 	t.state.Store(&tableState{replaced: make(chan struct{})})
 	ctx, cancel := t.limit(ctx)
 	defer cancel()
@@ -162,11 +163,17 @@ func (t *Table) sync(ctx context.Context) error {
 // gives up after a short wait.
 func (t *Table) reach(ctx context.Context, m logOffset) (bool, error) {
 	sameLeader := func(s *tableState) bool { return s.position.cluster == m.cluster && s.position.epoch == m.epoch }
-	reached := func(s *tableState) bool { return sameLeader(s) && s.position.offset >= m.offset }
+	reached := func(s *tableState) bool {
+		if sameLeader(s) && s.position.offset >= m.offset {
+			return true
+		}
+		t.reader.want(m.offset) // for each state, because a load or another caller may have lowered it
+		return false
+	}
 	if reached(t.state.Load()) {
 		return true, nil
 	}
-	t.reader.wanted.Store(m.offset)
+	defer t.reader.wanted.CompareAndSwap(m.offset, 0) // m may be beyond the end of a log that has changed
 	t.requester.monitor.addReading(1)
 	defer t.requester.monitor.addReading(-1)
 	if err := t.waitFor(ctx, func(s *tableState) bool { return reached(s) || !sameLeader(s) }); err != nil {

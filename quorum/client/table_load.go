@@ -12,8 +12,8 @@ import (
 )
 
 // A table that misses a tombstone keeps a deleted key. If compaction has removed the tombstone, the
-// table sees only a gap in the offsets. These limits decide whether a gap is harmless, or the table
-// must load again.
+// table sees only a gap in the offsets. A member of 0.5.0 or later tells from which offset on it has all tombstones. For
+// older members, and after an election, these limits decide whether a gap is harmless, or the table must load again.
 //
 // Compaction keeps a tombstone for at least delete.retention.ms, so a gap is harmless if the table was
 // up to date just before (gapHarmlessFor).
@@ -53,8 +53,12 @@ type loader struct {
 	// latest record has been read.
 	publishAt int64
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
-	member    string    // the member that sent the last batches
-	epoch     int32     // the leader epoch of the last fetch; -1: there was none in this load
+	currentIn int32     // the leader epoch of that fetch
+	// asOf is an offset before which no key in working has a later record. It exceeds the reader's position while all
+	// keys are from snapshots that end after it.
+	asOf   int64
+	member string // the member that sent the last batches
+	epoch  int32  // the leader epoch of the last fetch; -1: there was none in this load
 	// mixed means that the working entries come from more than one member. It matters only during a load.
 	mixed  bool
 	source *memberCopy // set during a stale load
@@ -134,6 +138,9 @@ func (l *loader) step(ctx context.Context) error {
 		}
 		l.startLoad(end.offset)
 	}
+	if l.reader.position.offset < l.publishAt {
+		l.reader.want(l.publishAt)
+	}
 	got, err := l.reader.next(ctx)
 	if got.logStart > 0 {
 		return fmt.Errorf("the log starts at offset %d, so current values may be missing: %w", got.logStart, errNotKeyed)
@@ -148,20 +155,21 @@ func (l *loader) step(ctx context.Context) error {
 	if len(got.batches) > 0 {
 		l.mixed, l.member = l.working.Len() > 0 && (l.mixed || got.member != l.member), got.member
 	}
-	if got.gap && l.mayHaveMissedTombstone() {
+	if got.gap && l.mayHaveMissedTombstone(got) {
 		l.working = nil
 		return nil
 	}
 	if got.gap {
 		l.publishAt = max(l.publishAt, got.end)
 	}
+	l.updateAsOf(got)
 	if err := got.each(l.apply); err != nil {
 		return err
 	}
 	position := l.reader.position
 	caughtUp := position.offset >= got.end
 	if caughtUp || l.loading {
-		l.currentAt = got.requested
+		l.currentAt, l.currentIn = got.requested, position.epoch
 	}
 	if position.offset >= l.publishAt {
 		l.publishWorking(caughtUp)
@@ -171,7 +179,32 @@ func (l *loader) step(ctx context.Context) error {
 	return nil
 }
 
-func (l *loader) mayHaveMissedTombstone() bool {
+// updateAsOf accounts for the records that are about to be applied.
+func (l *loader) updateAsOf(got fetched) {
+	var asOf int64
+	if got.scan != nil {
+		asOf = got.scan.SnapshotEnd
+	}
+	switch {
+	case l.working.Len() == 0:
+		l.asOf = asOf
+	case len(got.batches) > 0:
+		l.asOf = min(l.asOf, asOf)
+	}
+}
+
+// mayHaveMissedTombstone reports whether a gap may hide the removal of a key in working.
+func (l *loader) mayHaveMissedTombstone(got fetched) bool {
+	if got.scan == nil {
+		return l.wasInterrupted()
+	}
+	mayLackTombstone := l.working.Len() > 0 && got.scan.TombstonesFrom > max(got.from, l.asOf)
+	// A recovery removes keys without tombstones, and requester.verify cannot detect one that is older than the log.
+	mayBeRecovered := l.reader.position.epoch != l.currentIn && l.wasInterrupted()
+	return mayLackTombstone || mayBeRecovered
+}
+
+func (l *loader) wasInterrupted() bool {
 	// Use the larger age of two clocks, because each can report too little: the monotonic clock stops
 	// while the machine is suspended, and the wall clock can be set back.
 	age := max(time.Since(l.currentAt), time.Since(l.currentAt.Round(0)))

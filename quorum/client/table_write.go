@@ -167,6 +167,7 @@ func (t *Table) awaitConflict(ctx context.Context, rejected cursor, earlierConfl
 	if earlierConflicts > 0 {
 		sleep.For(ctx, rand.N(time.Millisecond<<min(earlierConflicts, 5)))
 	}
+	t.reader.hurry() // the key that caused the rejection may be another prefix's, with the same hash
 	moved, err := t.waitBriefly(ctx, func(s *tableState) bool { return s.position != rejected && ctx.Err() == nil })
 	if moved || err != nil {
 		return err

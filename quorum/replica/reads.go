@@ -230,6 +230,7 @@ type Range struct {
 	maxBytes    int
 
 	dir       *storage.Dir
+	opaque    bool
 	committed int64 // the end of the committed log when the Range was created
 }
 
@@ -247,14 +248,45 @@ func (r *Replica) rangeOf(e Read) *Range {
 		dir: r.dir, committed: max(r.highWatermark, r.snapshots.newest.ID.Offset),
 	}
 	if r.cfg.Snapshots.Opaque {
-		g.read, g.find = r.log.Read, r.log.Find
+		g.read, g.find, g.opaque = r.log.Read, r.log.Find, true
 	}
 	return g
 }
 
+// Between returns a Range like g for other offsets. end must be the end of a committed batch.
+func (g *Range) Between(offset, end int64) *Range {
+	other := *g
+	other.offset, other.end = offset, end
+	return &other
+}
+
+// Compacted describes the snapshot with which the topic begins now. If CheckCompacted accepts it after a read, the read
+// has seen that snapshot.
+func (g *Range) Compacted() (storage.Compacted, error) {
+	if g.opaque {
+		return storage.Compacted{}, nil
+	}
+	c := g.dir.Compacted()
+	if c.End > g.committed {
+		return c, ErrOutdated
+	}
+	return c, nil
+}
+
+// CheckCompacted returns ErrOutdated if another snapshot has replaced the given one.
+func (g *Range) CheckCompacted(earlier storage.Compacted) error {
+	if now, err := g.Compacted(); err != nil || now != earlier {
+		return ErrOutdated
+	}
+	return nil
+}
+
 // Read returns the batches.
-func (g *Range) Read() ([]byte, error) {
-	records, err := g.read(nil, g.offset, g.maxBytes, g.end)
+func (g *Range) Read() ([]byte, error) { return g.ReadInto(nil) }
+
+// ReadInto is like Read, and uses buf if it is large enough.
+func (g *Range) ReadInto(buf []byte) ([]byte, error) {
+	records, err := g.read(buf, g.offset, g.maxBytes, g.end)
 	if err != nil {
 		return nil, fmt.Errorf("read the log at offset %d: %w", g.offset, err)
 	}

@@ -23,11 +23,19 @@ const (
 	lingersMax       = 10
 )
 
-// answered starts a pause if enough consumers got a response. A member that can never vote does not
-// throttle, because no commit waits for it.
+// PauseAfterReads is how long tailing consumers wait after that many have had a response. A member that can never vote
+// does not throttle, because no commit waits for it.
+func PauseAfterReads(readers int, linger time.Duration, observerOnly bool) time.Duration {
+	if readers < readersPerLinger || observerOnly {
+		return 0
+	}
+	return min(linger*time.Duration(readers)/readersPerLinger, lingersMax*linger)
+}
+
+// answered starts a pause if enough consumers got a response.
 func (c *readThrottle) answered(readers int, end int64, now raft.Instant, cfg *raft.Config) {
-	if readers >= readersPerLinger && now >= c.until && !cfg.ObserverOnly {
-		c.end, c.until = end, now.Add(min(cfg.FetchLinger*time.Duration(readers)/readersPerLinger, lingersMax*cfg.FetchLinger))
+	if pause := PauseAfterReads(readers, cfg.FetchLinger, cfg.ObserverOnly); pause > 0 && now >= c.until {
+		c.end, c.until = end, now.Add(pause)
 	}
 }
 

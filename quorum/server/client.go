@@ -163,11 +163,11 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 // clientFetch serves records below the high watermark, or redirects the consumer to another member.
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	if f.Stale { // it never waits for records, so it does not count as a reader
-		return s.serveRead(r, replica.Read{ID: r.id, LeaderEpoch: -1, Offset: f.Offset, MaxBytes: min(f.MaxBytes, maxReadBytes)})
+		return s.serveRead(r, replica.Read{ID: r.id, LeaderEpoch: -1, Offset: f.Offset, MaxBytes: min(f.MaxBytes, maxReadBytes)}, f.Filter)
 	}
 	v := s.view.Load()
-	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
-		// Send the consumer to the leader, in two cases: it predates preferred replicas and would otherwise
+	if !r.followsRedirects() && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
+		// Send the consumer to the leader, in two cases: it follows no redirect and would otherwise
 		// never leave this follower, or it waits for new records that this member no longer receives. The
 		// response has both an error and a preferred replica, because some clients look up the leader after
 		// the error, and others (franz-go) move only to a preferred replica.
@@ -195,7 +195,13 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		MaxBytes:    min(f.MaxBytes, maxReadBytes),
 		MaxWait:     min(f.MaxWait, maxReadWait),
 	}
-	return s.serveRead(r, read)
+	return s.serveRead(r, read, f.Filter)
+}
+
+// followsRedirects reports whether the response to a consumer's Fetch may name a preferred read replica.
+func (r *request) followsRedirects() bool {
+	filter := r.Body.(*wire.ClientFetchRequest).Filter
+	return r.Version >= preferredReadReplicaSince && (filter == nil || !filter.NoRedirect)
 }
 
 const (

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
-	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // Consumers that catch up can use all of a voter's CPU, and then delay its commits. So while records
@@ -43,15 +41,10 @@ func (p *catchUpPace) delay(now raft.Instant, committed int64, size int) time.Du
 	return max(0, time.Duration(p.paidUntil-now)-burst)
 }
 
-// replyPaced responds to a consumer, with a delay if it is catching up at a busy voter. Only responses
-// that are sent straight from a file (found.Section) are delayed, because they hold no memory while
-// they wait.
-func (s *server) replyPaced(r *request, resp *wire.ClientFetchResponse, found storage.Records) {
-	if v := s.view.Load(); found.Section != nil && v.IsVoter {
-		if d := s.catchUps.delay(s.now(), v.TopicEnd, found.Size()); d > 0 {
-			time.AfterFunc(d, func() { r.replyRecords(resp, wire.Extra{}, found) })
-			return
-		}
+// catchUpDelay counts the bytes that were sent or filtered for a consumer, and returns how long its response must wait.
+func (s *server) catchUpDelay(size int) time.Duration {
+	if v := s.view.Load(); v.IsVoter && size >= catchUpSize {
+		return s.catchUps.delay(s.now(), v.TopicEnd, size)
 	}
-	r.replyRecords(resp, wire.Extra{}, found)
+	return 0
 }

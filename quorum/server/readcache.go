@@ -15,6 +15,7 @@ type readCache struct{ last atomic.Pointer[cachedRead] }
 type readKey struct {
 	offset, end int64
 	maxBytes    int
+	snapshot    storage.Compacted // a Table is told which snapshot its records are from
 }
 
 type cachedRead struct {

@@ -16,11 +16,11 @@ func TestIdenticalReadsShareOneReadOfTheLog(t *testing.T) {
 		key  readKey
 		want byte // the number of the read whose result is returned
 	}{
-		{0, readKey{5, 6, 100}, 1},
-		{time.Millisecond, readKey{5, 6, 100}, 1},
-		{time.Millisecond, readKey{5, 7, 100}, 2},
-		{time.Millisecond, readKey{5, 7, 10}, 3},
-		{time.Second, readKey{5, 7, 10}, 4},
+		{0, readKey{offset: 5, end: 6, maxBytes: 100}, 1},
+		{time.Millisecond, readKey{offset: 5, end: 6, maxBytes: 100}, 1},
+		{time.Millisecond, readKey{offset: 5, end: 7, maxBytes: 100}, 2},
+		{time.Millisecond, readKey{offset: 5, end: 7, maxBytes: 10}, 3},
+		{time.Second, readKey{offset: 5, end: 7, maxBytes: 10}, 4},
 	} {
 		got, err := c.find(raft.Instant(step.at), step.key, func() (storage.Records, error) {
 			reads++

@@ -36,7 +36,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	blind, refreshTime := r.blindness()
 	d := s.readers.Route(s.now(), readers.Fetch{
 		Conn: r.conn, Rack: f.Rack, Offset: f.Offset, Reaches: r.route.reaches, Blind: blind, RefreshTime: refreshTime,
-		Movable: r.Version >= preferredReadReplicaSince && inRange && current,
+		Movable: r.followsRedirects() && inRange && current,
 	})
 	r.conn.SetExpendable(d.Action == readers.Refuse)
 	retry := &wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}
@@ -69,7 +69,7 @@ func redirectTo(id raft.NodeID, v *view) *wire.ClientFetchResponse {
 func (s *server) releaseReader(r *request) bool {
 	v := s.view.Load()
 	leader := v.LeaderForClients()
-	if leader == raft.None || leader == v.Self.ID || r.Version < preferredReadReplicaSince {
+	if leader == raft.None || leader == v.Self.ID || !r.followsRedirects() {
 		return false
 	}
 	r.reply(redirectTo(leader, v))

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -17,34 +18,45 @@ type logRead struct {
 	run     func() error
 }
 
-// serveRead passes a consumer's Fetch to the replica, and responds with the records.
-func (s *server) serveRead(r *request, read replica.Read) error {
+// serveRead passes a consumer's Fetch to the replica, and responds with the records. filter is nil unless the consumer is a Table.
+func (s *server) serveRead(r *request, read replica.Read, filter *wire.Filter) error {
+	if filter != nil && filter.Prefix != "" && s.topicMode() == record.Keyed {
+		return s.serveFiltered(r, read, filter)
+	}
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, read, func(done replica.ReadResult) {
-			resp := &wire.ClientFetchResponse{
-				Error: done.Error, HighWatermark: done.HighWatermark, LogStart: done.LogStart,
-				ReadReplica: raft.None, Hint: l.hintFor(done.Header),
-			}
+			resp := l.fetchResponse(done)
 			if done.Range == nil {
 				r.replyRecords(resp, wire.Extra{}, storage.Records{Bytes: shownTo(r, done.Records)})
 				return
 			}
 			key, records := keyOf(read, resp), done.Range
-			l.dueReads[key] = append(l.dueReads[key], logRead{r, func() error { return s.sendRange(r, read, resp, records) }})
+			l.dueReads[key] = append(l.dueReads[key], logRead{r, func() error { return s.sendRange(r, read, filter, resp, records) }})
 		})
 	})
 }
 
+func (l *Loop) fetchResponse(done replica.ReadResult) *wire.ClientFetchResponse {
+	return &wire.ClientFetchResponse{
+		Error: done.Error, HighWatermark: done.HighWatermark, LogStart: done.LogStart,
+		ReadReplica: raft.None, Hint: l.hintFor(done.Header),
+	}
+}
+
 func keyOf(read replica.Read, resp *wire.ClientFetchResponse) readKey {
-	return readKey{read.Offset, resp.HighWatermark, read.MaxBytes}
+	return readKey{offset: read.Offset, end: resp.HighWatermark, maxBytes: read.MaxBytes}
 }
 
 // sendRange reads the records for a consumer's Fetch, and responds.
-func (s *server) sendRange(r *request, read replica.Read, resp *wire.ClientFetchResponse, records *replica.Range) (err error) {
+func (s *server) sendRange(r *request, read replica.Read, filter *wire.Filter, resp *wire.ClientFetchResponse, records *replica.Range) (err error) {
 	var found storage.Records
-	if r.Splits() && r.Version >= preferredReadReplicaSince {
-		found, err = s.lastRead.find(s.now(), keyOf(read, resp), records.Find)
-	} else {
+	key := keyOf(read, resp)
+	key.snapshot, err = records.Compacted()
+	switch {
+	case err != nil:
+	case r.Splits() && r.Version >= preferredReadReplicaSince:
+		found, err = s.lastRead.find(s.now(), key, func() (storage.Records, error) { return findIn(records, key.snapshot) })
+	default:
 		found.Bytes, err = records.Read()
 		found.Bytes = shownTo(r, found.Bytes)
 	}
@@ -52,21 +64,52 @@ func (s *server) sendRange(r *request, read replica.Read, resp *wire.ClientFetch
 		// A new snapshot has replaced the records, so start the read again. Use another goroutine, because
 		// posting may block and this one holds the semaphore s.reading.
 		s.host.Go(func() {
-			if s.serveRead(r, read) != nil {
+			if s.serveRead(r, read, filter) != nil {
 				r.drop()
 			}
 		})
 		return nil
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	resp.Scanned = filter != nil
+	if resp.Scanned && read.Offset < key.snapshot.End {
+		resp.Scan = wire.Scan{SnapshotEnd: key.snapshot.End, TombstonesFrom: key.snapshot.TombstonesFrom}
+	}
+	var delay time.Duration
+	if found.Section != nil { // only such a response holds no memory while it waits
+		delay = s.catchUpDelay(found.Size())
+	}
+	s.replyAfter(delay, r, resp, found)
+	return nil
+}
+
+// findIn returns the records of a range, or ErrOutdated unless the topic begins with the given snapshot.
+func findIn(records *replica.Range, snapshot storage.Compacted) (storage.Records, error) {
+	found, err := records.Find()
+	if err != nil {
+		return storage.Records{}, err
+	}
+	if err := records.CheckCompacted(snapshot); err != nil {
+		if found.Section != nil {
+			found.Section.Close()
+		}
+		return storage.Records{}, err
+	}
+	return found, nil
+}
+
+// replyAfter responds to a consumer after a delay. It does not block.
+func (s *server) replyAfter(delay time.Duration, r *request, resp *wire.ClientFetchResponse, found storage.Records) {
+	switch {
+	case delay > 0:
+		time.AfterFunc(delay, func() { s.replyAfter(0, r, resp, found) })
 	case len(found.Bytes) > 0:
 		r.in.Reply(s.lastResponse.Encode(r.codec, r.Request, resp, found.Bytes))
 	default:
-		s.replyPaced(r, resp, found)
+		r.replyRecords(resp, wire.Extra{}, found)
 	}
-	return nil
 }
 
 // shownTo returns the records to send to the client of r. It hides control records from old clients,
@@ -93,8 +136,7 @@ func (l *Loop) startReads() {
 	clear(l.dueReads)
 }
 
-// readInBackground runs the reads in order outside the loop, with bounded concurrency. A failed read only closes
-// the connection: the loop uses the disk constantly and detects real disk faults itself.
+// readInBackground runs the reads in order outside the loop, with bounded concurrency.
 func (s *server) readInBackground(reads ...logRead) {
 	s.host.Go(func() {
 		select {
@@ -108,10 +150,15 @@ func (s *server) readInBackground(reads ...logRead) {
 		}
 		for _, read := range reads {
 			if err := read.run(); err != nil {
-				s.Log.Warn("Could not read the log for a client", "peer", read.request.conn.Remote.String(), "err", err)
-				read.request.in.Close(err)
-				_ = s.host.Post((*Loop).Tick) // the replica exits if the read found corruption
+				s.failRead(read.request, err)
 			}
 		}
 	})
+}
+
+// failRead only closes the connection: the loop uses the disk constantly and detects real disk faults itself.
+func (s *server) failRead(r *request, err error) {
+	s.Log.Warn("Could not read the log for a client", "peer", r.conn.Remote.String(), "err", err)
+	r.in.Close(err)
+	_ = s.host.Post((*Loop).Tick) // the replica exits if the read found corruption
 }

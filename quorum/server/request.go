@@ -72,6 +72,9 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		conn.Software = cmp.Or(decoded.Software, conn.Software)
 		conn.SoftwareVersion = cmp.Or(decoded.SoftwareVersion, conn.SoftwareVersion)
 		in.Reply(decoded.Answer)
+		if decoded.Key == wire.ApiVersions {
+			s.hurryPoll(conn)
+		}
 		return nil
 	case decoded.Body == nil:
 		return fmt.Errorf("%v with acks=0 names a partition that does not exist: expected partition 0 of topic %s", decoded.Header, codec.Topic)

@@ -86,6 +86,8 @@ type server struct {
 	lastRead        readCache
 	lastResponse    wire.FetchCache
 	catchUps        catchUpPace
+	polls           polls
+	pieces          pieceCache
 	readers         *readers.Balancer
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
 

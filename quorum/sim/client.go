@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/keyfilter"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
@@ -43,6 +44,7 @@ type client struct {
 
 	// The client's read position, and the values read so far.
 	position int64
+	prefixes []string // of the keys that it reads
 	view     map[string]string
 }
 
@@ -87,7 +89,7 @@ type readOp struct {
 func newClient(w *world, id int) *client {
 	c := &client{
 		w: w, id: id, host: len(w.members) + id, dice: newDice(w.plan.seed, fmt.Sprintf("client %d", id)),
-		idempotent: id%4 != 3, producer: -1, view: map[string]string{},
+		idempotent: id%4 != 3, producer: -1, prefixes: []string{"k"}, view: map[string]string{},
 	}
 	for _, m := range w.members {
 		c.peers = append(c.peers, &caller{n: w.net, from: c.host, to: m, timeout: 1500 * time.Millisecond})
@@ -295,10 +297,10 @@ func (c *client) catchUp(op *readOp) {
 			c.retryRead(op, c.catchUp)
 			return
 		}
+		for _, prefix := range c.prefixes {
+			c.apply(r.Records, prefix)
+		}
 		for b := range batchesOf(r.Records) {
-			for _, kv := range records(b.Raw) {
-				c.view[kv.key] = kv.value
-			}
 			if b.BaseOffset > c.position || int64(b.Count) < b.NextOffset()-b.BaseOffset {
 				// Compaction has dropped records here. The newer records that replaced them may be beyond op.latest,
 				// so read on to the high watermark to get a consistent view.
@@ -308,6 +310,31 @@ func (c *client) catchUp(op *readOp) {
 		}
 		c.catchUp(op)
 	})
+}
+
+// apply adds the records of a prefix to the client's view. They pass through the filter that a member applies for a Table.
+func (c *client) apply(raw []byte, prefix string) {
+	for len(raw) > 0 {
+		piece, err := keyfilter.Select(raw, prefix)
+		if err != nil || piece.Next == 0 {
+			return // the oracle reports invalid records
+		}
+		sent := piece.Batches
+		for b := range batchesOf(raw) {
+			if b.BaseOffset >= piece.Next {
+				break
+			}
+			if piece.Stored && b.BaseOffset >= piece.First {
+				sent = append(sent, b.Raw...)
+			}
+			raw = raw[b.Size:]
+		}
+		for b := range batchesOf(sent) {
+			for _, kv := range records(b.Raw) {
+				c.view[kv.key] = kv.value
+			}
+		}
+	}
 }
 
 // keys is the number of keys. It is small, so that clients conflict.

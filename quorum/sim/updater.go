@@ -43,6 +43,7 @@ func account(i int) string { return fmt.Sprint("a", i) }
 
 func newUpdater(parent *client) *updater {
 	u := &updater{client: newClient(parent.w, parent.id), parent: parent}
+	u.prefixes = append(u.prefixes, "a")
 	u.dice = newDice(u.w.plan.seed, fmt.Sprintf("updater %d", u.id))
 	u.leader, u.asked = newSearch(u.client, parent.leader.at), newSearch(u.client, parent.leader.at)
 	return u

@@ -140,11 +140,9 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
 	}
 	if c.Serves == Clients {
-		f := kmsg.NewApiVersionsResponseSupportedFeature()
-		f.Name = conditionsFeature
-		f.MinVersion = 1
-		f.MaxVersion = 1
-		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
+		for _, name := range []string{conditionsFeature, filterFeature} {
+			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: 1, MaxVersion: 1})
+		}
 	}
 	if c.Features != nil {
 		if f := c.Features(); f.Epoch >= 0 {

@@ -39,6 +39,10 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	case ours == nil:
 		r.Answer = c.Encode(r, &ClientFetchResponse{ReadReplica: raft.None}, Extra{})
 	default:
+		var filter *Filter
+		if r.Splits() {
+			filter = readFilter(&req.UnknownTags)
+		}
 		r.Body = &ClientFetchRequest{
 			MaxWait:          time.Duration(req.MaxWaitMillis) * time.Millisecond,
 			MinBytes:         int(req.MinBytes),
@@ -48,6 +52,7 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 			Offset:           ours.FetchOffset,
 			LastFetchedEpoch: raft.Epoch(ours.LastFetchedEpoch),
 			Stale:            isStale(&req.UnknownTags),
+			Filter:           filter,
 		}
 	}
 }
@@ -66,6 +71,9 @@ func (c *Codec) refuseFetch(r *Request, code raft.ErrorCode) Frame {
 func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.ThrottleMillis = int32(f.Throttle.Milliseconds())
+	if f.Scanned {
+		setScan(&resp.UnknownTags, f.Scan)
+	}
 	for _, t := range r.echo.([]topicEcho) {
 		topic := kmsg.FetchResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, e := range t.partitions {

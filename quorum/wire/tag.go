@@ -36,9 +36,11 @@ const (
 
 func setTag(tags *kmsg.Tags, value []byte) { tags.Set(memberTag, value) }
 
-func findTag(tags *kmsg.Tags) (value []byte, ok bool) {
+func findTag(tags *kmsg.Tags) (value []byte, ok bool) { return findTagNumber(tags, memberTag) }
+
+func findTagNumber(tags *kmsg.Tags, wanted uint32) (value []byte, ok bool) {
 	tags.Each(func(number uint32, v []byte) {
-		if number == memberTag {
+		if number == wanted {
 			value, ok = v, true
 		}
 	})

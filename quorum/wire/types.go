@@ -231,6 +231,7 @@ type (
 		Offset           int64
 		LastFetchedEpoch raft.Epoch // the epoch of the last record that the client read; -1 if not given
 		Stale            bool       // part of a stale read: this member serves it, or fails
+		Filter           *Filter    // nil unless the client is a Table
 	}
 	// ClientFetchResponse is the result for the quorum's partition. Its records are in Extra.Records.
 	ClientFetchResponse struct {
@@ -241,6 +242,8 @@ type (
 		Diverging     *raft.OffsetAndEpoch
 		ReadReplica   raft.NodeID // the member to read from instead, or None to stay at this one
 		Hint          LeaderHint  // sent if Error is set, from Fetch version 12 on (its address from 16 on)
+		Scanned       bool        // the request had a Filter, and Scan is set
+		Scan          Scan
 	}
 
 	// ListOffsetsRequest asks for an offset by time.

@@ -36,6 +36,8 @@ type Versions struct {
 	// Conditions is true if the listener checks conditional writes. An older release would ignore the
 	// record headers that hold the condition, and write unconditionally.
 	Conditions bool
+	// Filters is true if the listener serves a Fetch with a Filter.
+	Filters bool
 	// Peer is the responder's introduction. It is nil for Apache Kafka.
 	Peer *Introduction
 }

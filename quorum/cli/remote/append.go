@@ -134,7 +134,7 @@ func recordOfArgs(e *Env, f appendFlags, args []string) (r client.Record, err er
 
 // hasKeys reports whether all the keys are known to exist.
 func (r *remote) hasKeys(ctx context.Context, keys []string) bool {
-	t, err := r.openTable(ctx, "")
+	t, err := r.openTable(ctx, commonPrefix(keys))
 	if err != nil {
 		return false
 	}
@@ -143,6 +143,18 @@ func (r *remote) hasKeys(ctx context.Context, keys []string) bool {
 		_, exists := t.Get(key)
 		return !exists
 	})
+}
+
+func commonPrefix(keys []string) string {
+	if len(keys) == 0 {
+		return ""
+	}
+	first, last := slices.Min(keys), slices.Max(keys)
+	n := 0
+	for n < len(first) && first[n] == last[n] {
+		n++
+	}
+	return first[:n]
 }
 
 func runAppend(ctx context.Context, e *Env, r *remote, records iter.Seq2[input, error], o program.Output) error {

@@ -1,0 +1,56 @@
+package client
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// A Table's reader names its prefix in each Fetch. A member of 0.5.0 or later then leaves out other records, and lets the
+// Fetch wait although they are committed. So the reader's position may be a whole fetchWait old, unless a caller wants more.
+
+// want makes the reader reach a committed offset without waiting for a record of its prefix. Any goroutine may call it.
+func (r *reader) want(offset int64) {
+	for old := r.wanted.Load(); old < offset && !r.wanted.CompareAndSwap(old, offset); {
+		old = r.wanted.Load()
+	}
+	r.hurry()
+}
+
+// hurry lets any record end the wait of the Fetch in flight. Any goroutine may call it.
+func (r *reader) hurry() {
+	if k := r.filteredWait.Swap(nil); k != nil {
+		k.hurry()
+	}
+}
+
+// isBehind reports whether a caller waits for a later position.
+func (r *reader) isBehind() bool { return r.position.offset < r.wanted.Load() }
+
+// fetchFiltered sends a Fetch with the reader's prefix, and waits for the response.
+func (r *reader) fetchFiltered(k *conn, req *kmsg.FetchRequest, noRedirect bool, receive func() error) error {
+	filter := wire.Filter{Prefix: r.prefix, Eager: r.isBehind(), NoRedirect: noRedirect}
+	wire.SetFilter(req, filter)
+	if err := k.send(req, fetchVersion, fetchVersion); err != nil {
+		return err
+	}
+	if filter.Prefix != "" && !filter.Eager {
+		r.filteredWait.Store(k)
+		defer r.filteredWait.Store(nil)
+		if r.isBehind() { // want was called during the send
+			r.hurry()
+		}
+	}
+	return receive()
+}
+
+// hurryCorrelation is the correlation id of the request that hurry sends. conn.receive skips its response.
+const hurryCorrelation = -1
+
+// hurry makes the filtered Fetch that is in flight eager (see wire.Filter). It may run concurrently with any request.
+func (k *conn) hurry() {
+	k.setDeadline(k.SetWriteDeadline, 0)
+	if _, err := k.Write(formatRequest(kmsg.NewPtrApiVersionsRequest(), hurryCorrelation)); err != nil {
+		_ = k.Close() // the reader fetches again on a new connection
+	}
+}

@@ -1,0 +1,353 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// traffic counts what a client receives, and its Fetch requests.
+type traffic struct{ received, fetches atomic.Int64 }
+
+type countedConn struct {
+	net.Conn
+	*traffic
+}
+
+func (c countedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+func (c countedConn) Write(p []byte) (int, error) {
+	if len(p) > 6 && int16(binary.BigEndian.Uint16(p[4:])) == wire.Fetch {
+		c.fetches.Add(1)
+	}
+	return c.Conn.Write(p)
+}
+
+func (tr *traffic) count(dial client.DialFunc) client.DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return countedConn{c, tr}, nil
+	}
+}
+
+// withoutFilter makes the members look like those of 0.4.0, which do not announce the feature quorum.filter.
+func withoutFilter(dial client.DialFunc) client.DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return unfilteredConn{c}, nil
+	}
+}
+
+type unfilteredConn struct{ net.Conn }
+
+func (c unfilteredConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	copy(p, bytes.ReplaceAll(p[:n], []byte("quorum.filter"), []byte("other.feature")))
+	return n, err
+}
+
+// writeOthers commits new keys below other/, with values of 10 KB.
+func writeOthers(t *testing.T, writer *client.Table, kilobytes int) {
+	t.Helper()
+	for range kilobytes / 100 {
+		var changes []string
+		for range 10 {
+			changes = append(changes, fmt.Sprint("other/", rand.Int(), "=", strings.Repeat("x", 10_000)))
+		}
+		write(t, writer, changes...)
+	}
+}
+
+func TestTableReceivesNoMoreBesideMoreKeys(t *testing.T) {
+	o := memquorum.Options{Voters: 1, Observers: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=4000000"}}
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+		others := openTable(t, q, q.Net.Dial, "other/")
+		write(t, openTable(t, q, q.Net.Dial, "flags/"), "flags/a=1")
+		time.Sleep(5 * time.Second)
+		for _, kilobytes := range []int{100, 1000, 10_000} {
+			var reading, writing traffic
+			reader, writer := openTable(t, q, reading.count(q.Net.Dial), "flags/"), openTable(t, q, writing.count(q.Net.Dial), "flags/")
+			write(t, writer, "flags/a=2") // a table that writes reads from the leader
+			writeOthers(t, others, kilobytes)
+			write(t, writer, "flags/a=3")
+			mustSync(t, reader)
+			var starting traffic
+			for _, table := range []*client.Table{reader, writer, openTable(t, q, starting.count(q.Net.Dial), "flags/")} {
+				wantContent(t, table, "", "flags/a=3")
+			}
+			for name, tr := range map[string]*traffic{"reader": &reading, "writer": &writing, "new table": &starting} {
+				if got := tr.received.Load(); got > 4000 {
+					t.Errorf("beside %d KB, the %s has received %d bytes", kilobytes, name, got)
+				}
+			}
+		}
+	})
+}
+
+func TestLargePrefixIsLoadedWhole(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		writer := openTable(t, q, q.Net.Dial, "")
+		const keys, size = 60, 40_000
+		for i := range keys {
+			write(t, writer, fmt.Sprint("big/", i, "=", strings.Repeat("x", size)))
+			if i%20 < 5 {
+				writeOthers(t, writer, 200)
+			}
+		}
+		var tr traffic
+		table := openTable(t, q, tr.count(q.Net.Dial), "big/")
+		if table.Status().Keys != keys || tr.received.Load() > keys*size*11/10 || tr.fetches.Load() > keys/2 {
+			t.Errorf("%d keys took %d bytes and %d fetches", table.Status().Keys, tr.received.Load(), tr.fetches.Load())
+		}
+	})
+}
+
+func TestOtherPrefixesEndNoPollButAdvanceThePosition(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		var tr traffic
+		writer, table := openTable(t, q, q.Net.Dial, "other/"), openTable(t, q, tr.count(q.Net.Dial), "flags/")
+		time.Sleep(100 * time.Millisecond)
+		tr.fetches.Store(0)
+		const seconds = 4
+		var secondAgo int64
+		for range seconds {
+			for began := time.Now(); time.Since(began) < 1050*time.Millisecond; {
+				write(t, writer, "other/k=v")
+			}
+			if s := table.Status(); s.Offset < secondAgo || time.Since(s.LastContact) > 1050*time.Millisecond {
+				t.Errorf("the table is at offset %d since %v; a second ago the log ended at %d", s.Offset, time.Since(s.LastContact), secondAgo)
+			}
+			secondAgo = writer.Status().Offset
+		}
+		if got := tr.fetches.Load(); got > seconds+1 {
+			t.Errorf("%d fetches in %d seconds with %d writes", got, seconds, secondAgo)
+		}
+	})
+}
+
+func TestCallersDoNotWaitForThePollToEnd(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3, Observers: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		time.Sleep(5 * time.Second)
+		writer, table := openTable(t, q, q.Net.Dial, ""), openTable(t, q, q.Net.Dial, "flags/")
+		promptly := func(what string, f func()) {
+			t.Helper()
+			write(t, writer, "other/k=v")
+			began, end := time.Now(), writer.Status().Offset
+			f()
+			if took := time.Since(began); took > 50*time.Millisecond || table.Status().Offset < end {
+				t.Errorf("%s took %v to reach offset %d of %d", what, took, table.Status().Offset, end)
+			}
+		}
+		for range 5 {
+			promptly("Sync", func() { mustSync(t, table) })
+		}
+		promptly("a write", func() { write(t, table, "flags/n=1") })
+		time.Sleep(10 * time.Millisecond)
+		// These keys share a bucket of state.RecentWrites, so the leader takes a write of one for a write of the other.
+		write(t, writer, "other/14260=v")
+		promptly("an update that a hash collision rejects", func() {
+			runs := 0
+			_, err := table.Update(t.Context(), "flags/8983", func([]byte, bool) ([]byte, error) {
+				runs++
+				return nil, nil
+			})
+			if err != nil || runs != 2 {
+				t.Errorf("%d runs: %v", runs, err)
+			}
+		})
+	})
+}
+
+// A load is progress although it receives next to nothing.
+func TestFilteredLoadOutlastsTheIdleTimeout(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		writer := openTable(t, q, q.Net.Dial, "other/")
+		writeOthers(t, writer, 12_000)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		for range 3 { // they use up the burst of the pace, so that each response covers only a megabyte
+			go func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					c := &client.Client{Dial: q.Net.Dial}
+					if table, err := c.OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: fmt.Sprint(rand.Int())}); err == nil {
+						table.Close()
+					}
+				}
+			}()
+		}
+		go func() {
+			for ctx.Err() == nil {
+				_, _ = writer.Put(ctx, "other/k", nil)
+			}
+		}()
+		time.Sleep(300 * time.Millisecond)
+		const idle = 100 * time.Millisecond
+		began := time.Now()
+		table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: "flags/", IdleTimeout: idle})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		if took := time.Since(began); took < 2*idle {
+			t.Errorf("the load took only %v: the member does not pace the filtering", took)
+		}
+	})
+}
+
+func TestTableBehindASnapshotLoadsAgainOnlyIfATombstoneMayBeGone(t *testing.T) {
+	for _, c := range []struct {
+		name, retention string
+		dial            func(client.DialFunc) client.DialFunc
+		away            time.Duration
+		want            string
+	}{
+		// A table that loads again reports the deletions first.
+		{"the tombstone is kept", "3600000", nil, 10 * time.Second, "put a/kept 2, delete a/gone"},
+		{"a member of 0.4.0 cannot tell", "3600000", withoutFilter, 10 * time.Second, "delete a/gone, put a/kept 2"},
+		{"the tombstone is gone", "0", nil, 10 * time.Second, "delete a/gone, put a/kept 2"},
+		{"the tombstone is gone within a second", "0", nil, 900 * time.Millisecond, "delete a/gone, put a/kept 2"},
+	} {
+		for _, prefix := range []string{"", "a/"} {
+			t.Run(c.name+"/"+prefix, func(t *testing.T) {
+				o := memquorum.Options{Voters: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=1", "delete.retention.ms=" + c.retention}}
+				withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+					writer, member, laptop := openTable(t, q, q.Net.Dial, ""), q.Members[0], q.Net.AddHost("laptop")
+					write(t, writer, "a/kept=1", "a/gone=1")
+					dial := client.DialFunc(q.Net.DialFrom(laptop))
+					if c.dial != nil {
+						dial = c.dial(dial)
+					}
+					table := openTable(t, q, dial, prefix)
+					events := watched(t, table)
+					events()
+					q.Net.Cut(laptop, member.IP, true)
+					write(t, writer, "a/kept=2", "a/gone")
+					for began := time.Now(); time.Since(began) < c.away; time.Sleep(100 * time.Millisecond) {
+						write(t, writer, "other="+strings.Repeat("x", 1000), "other")
+					}
+					q.Net.Heal(laptop, member.IP)
+					mustSync(t, table)
+					if got := events(); got != c.want {
+						t.Errorf("got the events %q, want %q", got, c.want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Tables of nested prefixes lose their network and their members at random, while tombstones expire at once. Each state
+// that a table shows must be that of the model at the table's offset.
+func TestTablesWithPrefixesEqualTheModel(t *testing.T) {
+	for seed := range uint64(6) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=1", "delete.retention.ms=0"}}
+			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) { runModel(t, q, rand.New(rand.NewPCG(seed, 3))) })
+		})
+	}
+}
+
+func runModel(t *testing.T, q *memquorum.Quorum, rng *rand.Rand) {
+	type version struct {
+		offset int64
+		values map[string]string
+	}
+	versions := []version{{-1, map[string]string{}}}
+	writer, laptop := openTable(t, q, q.Net.Dial, ""), q.Net.AddHost("laptop")
+	tables := map[string]*client.Table{}
+	for _, prefix := range []string{"", "a/", "a/1", "b/"} {
+		tables[prefix] = openTable(t, q, q.Net.DialFrom(laptop), prefix)
+	}
+	check := func(prefix string, atLeast int64) {
+		t.Helper()
+		view, got, want := tables[prefix].View(), map[string]string{}, map[string]string{}
+		for e := range view.List("") {
+			got[e.Key] = string(e.Value)
+		}
+		for _, v := range versions {
+			if v.offset < view.Status.Offset {
+				want = maps.Clone(v.values)
+			}
+		}
+		maps.DeleteFunc(want, func(key, _ string) bool { return !strings.HasPrefix(key, prefix) })
+		if !maps.Equal(got, want) || view.Status.Offset < atLeast {
+			t.Fatalf("the table of %q is at offset %d (want at least %d) and has\n%.8v\nwant\n%.8v", prefix, view.Status.Offset, atLeast, got, want)
+		}
+	}
+	connect := func(connected bool) {
+		for _, m := range q.Members {
+			if connected {
+				q.Net.Heal(laptop, m.IP)
+			} else {
+				q.Net.Cut(laptop, m.IP, true)
+			}
+		}
+	}
+	for step := range 150 {
+		switch n := rng.IntN(100); {
+		case n < 70:
+			values := maps.Clone(versions[len(versions)-1].values)
+			var changes [][2]string
+			for range 1 + rng.IntN(3) {
+				key, value := fmt.Sprint([]string{"a/", "b/", "c/"}[rng.IntN(3)], rng.IntN(3)), ""
+				if delete(values, key); rng.IntN(5) < 3 {
+					value = fmt.Sprint(step, strings.Repeat(" ", []int{0, 0, 40_000}[rng.IntN(3)]))
+					values[key] = value
+				}
+				changes = append(changes, [2]string{key, value})
+			}
+			offset, err := writer.Txn(t.Context(), func(tx *client.Tx) error {
+				for _, c := range changes {
+					if tx.Delete(c[0]); c[1] != "" {
+						tx.Put(c[0], []byte(c[1]))
+					}
+				}
+				return nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			versions = append(versions, version{offset, values})
+		case n < 78:
+			connect(false)
+		case n < 82:
+			m := q.Members[rng.IntN(len(q.Members))]
+			m.Kill()
+			m.Start()
+		default:
+			connect(true)
+			prefix := []string{"", "a/", "a/1", "b/"}[rng.IntN(4)]
+			mustSync(t, tables[prefix])
+			check(prefix, versions[len(versions)-1].offset+1)
+		}
+		time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
+		synctest.Wait()
+		for prefix := range tables {
+			check(prefix, 0)
+		}
+	}
+}

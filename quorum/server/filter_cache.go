@@ -1,0 +1,70 @@
+package server
+
+import (
+	"sync"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/keyfilter"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+// pieceCache lets the readers of one prefix share the work of filtering. They all cut the log into the same pieces, so
+// the first to need a piece computes it, and the others wait for it or find it later.
+//
+// It keeps two generations of pieces. When the newer is full, it drops the older.
+type pieceCache struct {
+	mu           sync.Mutex
+	newer, older map[pieceKey]*cachedPiece
+	newerBytes   int
+}
+
+// pieceKey includes the snapshot, because compaction changes what follows an offset.
+type pieceKey struct {
+	snapshot storage.Compacted
+	prefix   string
+	offset   int64
+}
+
+type cachedPiece struct {
+	ready chan struct{} // closed when the fields below are set
+	piece keyfilter.Piece
+	err   error
+}
+
+const (
+	generationBytes = 4 << 20
+	pieceOverhead   = 320 // the memory of an entry without its prefix and batches
+)
+
+// find returns the cached piece, or else calls compute. The caller must not modify the piece's batches.
+func (c *pieceCache) find(key pieceKey, compute func() (keyfilter.Piece, error)) (keyfilter.Piece, error) {
+	c.mu.Lock()
+	e := c.newer[key]
+	if e == nil {
+		e = c.older[key]
+	}
+	if e != nil {
+		c.mu.Unlock()
+		<-e.ready
+		return e.piece, e.err
+	}
+	e = &cachedPiece{ready: make(chan struct{})}
+	if c.newer == nil {
+		c.newer = map[pieceKey]*cachedPiece{}
+	}
+	c.newer[key] = e
+	c.mu.Unlock()
+
+	e.piece, e.err = compute()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(e.ready)
+	if e.err != nil {
+		delete(c.newer, key)
+		delete(c.older, key)
+	}
+	c.newerBytes += pieceOverhead + len(key.prefix) + cap(e.piece.Batches)
+	if c.newerBytes > generationBytes {
+		c.older, c.newer, c.newerBytes = c.newer, nil, 0
+	}
+	return e.piece, e.err
+}

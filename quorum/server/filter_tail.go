@@ -1,0 +1,215 @@
+package server
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/keyfilter"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+)
+
+// polls tracks the Fetches with a prefix.
+type polls struct {
+	mu     sync.Mutex
+	byConn map[*transport.Conn]*poll // the latest poll of each connection, until its response
+	tail   *tail                     // where polls wait; nil if none has for a while
+}
+
+// tail holds the polls that wait in one epoch. Its goroutine (followLog) is the only one that the replica wakes for them. It
+// decodes each commit once, and continues only the polls whose prefix the commit touches.
+type tail struct {
+	*keyfilter.Tail[*poll] // guarded by polls.mu
+	epoch                  raft.Epoch
+}
+
+func (ps *polls) begin(p *poll) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byConn == nil {
+		ps.byConn = map[*transport.Conn]*poll{}
+	}
+	ps.byConn[p.conn] = p
+}
+
+func (ps *polls) end(p *poll) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byConn[p.conn] == p {
+		delete(ps.byConn, p.conn)
+	}
+}
+
+func (ps *polls) isEager(p *poll) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return p.eager
+}
+
+// waitInTail makes a poll wait, and reports whether it did. It leaves all that could be an error to the replica.
+func (s *server) waitInTail(p *poll) bool {
+	s.polls.mu.Lock()
+	defer s.polls.mu.Unlock()
+	v := s.view.Load()
+	wait := time.Duration(p.deadline - s.now())
+	valid := p.position.Next <= v.Committed && (p.leaderEpoch < 0 || p.leaderEpoch == v.Election.Epoch)
+	if !valid || p.eager || wait <= 0 {
+		return false
+	}
+	t := s.polls.tail
+	if t == nil || t.epoch != v.Election.Epoch { // a tail of an earlier epoch ends by itself
+		t = &tail{keyfilter.NewTail[*poll](v.TopicEnd), v.Election.Epoch}
+		s.polls.tail = t
+		s.host.Go(func() { s.followLog(t) })
+	}
+	if !t.Add(p, p.prefix, p.position.Next) {
+		return false
+	}
+	p.tail, p.timer = t, time.AfterFunc(wait, func() { s.expirePoll(p) })
+	return true
+}
+
+// leaveTail takes a poll out of its tail, and reports whether it was there. The caller holds polls.mu.
+func (p *poll) leaveTail() bool {
+	if p.tail == nil || !p.tail.Remove(p, p.prefix) {
+		return false
+	}
+	p.leftTailAt(p.tail.Position())
+	return true
+}
+
+// leftTailAt ends the wait of a poll for whose prefix the log has nothing before a position. The caller holds polls.mu.
+func (p *poll) leftTailAt(position keyfilter.Position) {
+	p.timer.Stop()
+	p.tail = nil
+	if position.Next > p.position.Next {
+		p.position = position
+	}
+}
+
+// expirePoll tells a reader that has waited in vain how far the log has grown.
+func (s *server) expirePoll(p *poll) {
+	s.polls.mu.Lock()
+	waited := p.leaveTail()
+	s.polls.mu.Unlock()
+	if waited {
+		s.respond(p, scanned{Position: p.position}, p.end)
+	}
+}
+
+// hurryPoll makes the poll of a connection eager. A Table asks for that when a caller waits for its position.
+func (s *server) hurryPoll(conn *transport.Conn) {
+	s.polls.mu.Lock()
+	p := s.polls.byConn[conn]
+	waited := false
+	if p != nil {
+		p.eager = true
+		waited = p.leaveTail()
+	}
+	s.polls.mu.Unlock()
+	if waited {
+		s.startScan(p)
+	}
+}
+
+// followLog advances a tail until it has no polls at a timeout, or cannot continue. The remaining polls then scan by
+// themselves, and so learn of a new epoch, a snapshot or an error.
+func (s *server) followLog(t *tail) {
+	for s.advance(t) {
+	}
+	s.polls.mu.Lock()
+	if s.polls.tail == t {
+		s.polls.tail = nil
+	}
+	left := t.Clear()
+	for _, p := range left {
+		p.leftTailAt(t.Position())
+	}
+	s.polls.mu.Unlock()
+	for _, p := range left {
+		s.startScan(p)
+	}
+}
+
+// advance waits for the next commit, and continues the polls that it touches. It reports whether the tail goes on.
+func (s *server) advance(t *tail) bool {
+	before, began := t.Position(), s.now() // only this goroutine changes the position
+	read, ok := s.awaitRead(replica.Read{
+		ID: s.newID(), LeaderEpoch: t.epoch, Offset: before.Next, MinBytes: 1, MaxBytes: maxReadBytes, MaxWait: maxReadWait,
+	})
+	if !ok || read.Error != raft.NoError {
+		return false
+	}
+	if read.Range == nil {
+		s.pause(time.Duration(began.Add(minTailWait) - s.now()))
+		s.polls.mu.Lock()
+		defer s.polls.mu.Unlock()
+		return !t.Empty()
+	}
+	keys, ok := keysInLog(read.Range, before.Next)
+	if !ok {
+		return false
+	}
+	s.polls.mu.Lock()
+	touched := t.Advance(keys)
+	for _, p := range touched {
+		p.leftTailAt(before)
+	}
+	s.polls.mu.Unlock()
+	for some := range slices.Chunk(touched, readsPerGoroutine) {
+		s.host.Go(func() {
+			for _, p := range some {
+				s.continuePoll(p, read)
+			}
+		})
+	}
+	s.pause(replica.PauseAfterReads(len(touched), s.cfg.FetchLinger, s.cfg.ObserverOnly))
+	return true
+}
+
+// minTailWait keeps a tail from spinning while the replica has no room for another waiting read.
+const minTailWait = 10 * time.Millisecond
+
+// awaitRead passes a read to the replica, and waits for the result. It returns false if the member has stopped.
+func (s *server) awaitRead(read replica.Read) (replica.ReadResult, bool) {
+	results := make(chan replica.ReadResult, 1) // the loop must not block
+	w := waiter{reply: func(result any) { results <- result.(replica.ReadResult) }, drop: func() {}}
+	if s.host.Post(func(l *Loop) { l.ask(read.ID, w, read) }) != nil {
+		return replica.ReadResult{}, false
+	}
+	select {
+	case result := <-results:
+		return result, true
+	case <-s.done:
+		return replica.ReadResult{}, false
+	}
+}
+
+// keysInLog returns the first keys of a range that begins at an offset. It returns false if they cannot be read, or are
+// from a snapshot, which may lack a tombstone.
+func keysInLog(records *replica.Range, offset int64) (keyfilter.Keys, bool) {
+	buf := scanBuffers.Get().(*[]byte)
+	defer scanBuffers.Put(buf)
+	raw, err := records.ReadInto(*buf)
+	if err != nil {
+		return keyfilter.Keys{}, false
+	}
+	if snapshot, err := records.Compacted(); err != nil || offset < snapshot.End {
+		return keyfilter.Keys{}, false
+	}
+	keys, err := keyfilter.KeysOf(raw)
+	return keys, err == nil && keys.Next > offset
+}
+
+// pause sleeps, unless the member stops.
+func (s *server) pause(d time.Duration) {
+	if d <= 0 {
+		return
+	}
+	select {
+	case <-time.After(d):
+	case <-s.done:
+	}
+}

@@ -1,0 +1,86 @@
+package wire
+
+import (
+	"encoding/binary"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// filterTag is the tagged field of a Table's Fetch and of its response. A member that serves it announces filterFeature.
+//
+//	request   flags int8, prefix (compact string)
+//	response  next int64, epoch int32, snapshot end int64, tombstones from int64
+//
+// Both sides ignore bytes that follow.
+const filterTag = memberTag + 2
+
+// filterFeature announces that the member serves a Fetch with a Filter.
+const filterFeature = "quorum.filter"
+
+// Filter is what a Table adds to its Fetch.
+type Filter struct {
+	// Prefix allows the member to leave out the records whose keys do not start with it. Such records do not end the
+	// request's wait either, unless Eager is set. An ApiVersions request that follows on the connection sets Eager.
+	Prefix string
+	Eager  bool
+	// NoRedirect asks for the treatment of Fetch version 10, which has no tags: only the leader serves the request.
+	NoRedirect bool
+}
+
+const (
+	flagEager      = 1 << 0
+	flagNoRedirect = 1 << 1
+)
+
+// SetFilter adds a Filter to a Fetch of version 12 or later.
+func SetFilter(req *kmsg.FetchRequest, f Filter) {
+	flags := flag(f.Eager)*flagEager | flag(f.NoRedirect)*flagNoRedirect
+	req.UnknownTags.Set(filterTag, appendCompact([]byte{flags}, f.Prefix))
+}
+
+func readFilter(tags *kmsg.Tags) *Filter {
+	value, _ := findTagNumber(tags, filterTag)
+	if len(value) == 0 {
+		return nil
+	}
+	r := reader{src: value[1:]}
+	f := &Filter{Prefix: string(r.compact()), Eager: value[0]&flagEager != 0, NoRedirect: value[0]&flagNoRedirect != 0}
+	if r.bad {
+		return nil
+	}
+	return f
+}
+
+// Scan describes what a member has read for a Fetch with a Filter. Offsets that the response lacks do not tell that,
+// because the filter leaves them out just as compaction does.
+type Scan struct {
+	// Next is the offset at which to continue, and Epoch that of the batch before it. They apply only if Next is beyond
+	// the Fetch's offset and the response's batches.
+	Next  int64
+	Epoch raft.Epoch
+	// SnapshotEnd is the end of the snapshot that the member has read from, or 0 if it has read only the log. Each record
+	// of a snapshot is the last one of its key before that end.
+	SnapshotEnd int64
+	// TombstonesFrom is an offset from which that snapshot has lost no tombstone, except to a later record of the same key.
+	TombstonesFrom int64
+}
+
+func setScan(tags *kmsg.Tags, s Scan) {
+	value := binary.BigEndian.AppendUint64(make([]byte, 0, 3*8+4), uint64(s.Next))
+	value = binary.BigEndian.AppendUint32(value, uint32(s.Epoch))
+	value = binary.BigEndian.AppendUint64(value, uint64(s.SnapshotEnd))
+	tags.Set(filterTag, binary.BigEndian.AppendUint64(value, uint64(s.TombstonesFrom)))
+}
+
+// ScanOf returns the Scan of a response, or nil if the member has ignored the Filter.
+func ScanOf(resp *kmsg.FetchResponse) *Scan {
+	value, _ := findTagNumber(&resp.UnknownTags, filterTag)
+	r := reader{src: value}
+	s := &Scan{Next: r.int64(), Epoch: raft.Epoch(r.int32()), SnapshotEnd: r.int64(), TombstonesFrom: r.int64()}
+	if r.bad {
+		return nil
+	}
+	return s
+}
