@@ -228,10 +228,11 @@ endef
 bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
 	$(call side-by-side,peers,$(SYSTEMS))
 
+READER_SCENARIOS = fanout,shared
 .PHONY: bench-readers
 bench-readers: SYSTEMS = etcd,nats,ours
-bench-readers: ## Compare 10 to 5,000 readers on default limits with the watchers of etcd and NATS; SYSTEMS=ours skips those
-	$(call side-by-side,fanout,$(SYSTEMS))
+bench-readers: ## Compare 10 to 5,000 readers and tables with the watchers of etcd and NATS; SYSTEMS=ours skips those
+	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
 
 .PHONY: bench-growth
 bench-growth: ## Measure the cost of readers, and of 1, 10 and 100 times the keys, bytes, members, clients and groups

@@ -76,13 +76,21 @@ func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 
 // watch gives each reader its own client and connection, as separate programs would have.
 func (etcd) watch(_ context.Context, c *cluster, _ *member) (reading, error) {
+	return watchingEtcd(c, func(int) string { return "" }), nil
+}
+
+func (etcd) watchPrefixes(c *cluster, _ *member, prefixes int, _ *traffic) reading {
+	return watchingEtcd(c, func(i int) string { return appPrefix(i % prefixes) })
+}
+
+func watchingEtcd(c *cluster, prefix func(reader int) string) reading {
 	return func(ctx context.Context, i int, got func(int, []byte)) error {
 		kv, err := clientv3.New(clientv3.Config{Endpoints: []string{c.members[i%voters].Client}, Logger: zap.NewNop()})
 		if err != nil {
 			return err
 		}
 		defer kv.Close()
-		for response := range kv.Watch(ctx, "", clientv3.WithPrefix()) {
+		for response := range kv.Watch(ctx, prefix(i), clientv3.WithPrefix()) {
 			if err := response.Err(); err != nil {
 				return err
 			}
@@ -91,7 +99,7 @@ func (etcd) watch(_ context.Context, c *cluster, _ *member) (reading, error) {
 			}
 		}
 		return ctx.Err()
-	}, nil
+	}
 }
 
 type etcdClient struct{ kv *clientv3.Client }

@@ -9,7 +9,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-var _ keyValueSystem = etcd{}
+var (
+	_ keyValueSystem = etcd{}
+	_ sharedSystem   = etcd{}
+)
 
 func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (keyValueStore, error) {
 	connected, err := e.connect(c, leader, workload{})
@@ -17,6 +20,15 @@ func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (keyValue
 		return nil, err
 	}
 	return &etcdStore{etcdClient: connected.(etcdClient), last: map[string]*mvccpb.KeyValue{}}, nil
+}
+
+func (e etcd) getOnce(ctx context.Context, c *cluster, leader *member, key string) ([]byte, error) {
+	s, err := e.openStore(ctx, c, leader)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	return s.get(ctx, key)
 }
 
 func (e etcd) loadAll(ctx context.Context, c *cluster, leader *member) (int, error) {

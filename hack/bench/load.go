@@ -26,6 +26,7 @@ type workload struct {
 	batch            int // values in an append
 	valueBytes       int
 	keys             int64
+	prefixes         int           // the keys take turns among so many of appPrefix; 0: they are bare numbers
 	interval         time.Duration // between the starts of a writer's appends; 0: none
 	total            int64         // the writers stop after this many values; 0: no limit
 	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
@@ -53,6 +54,7 @@ type batch struct {
 	data        []byte
 	valueBytes  int
 	first, keys int64
+	prefixes    int
 }
 
 // records yields keys and values.
@@ -60,7 +62,11 @@ func (b batch) records() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		n := b.first
 		for value := range slices.Chunk(b.data, b.valueBytes) {
-			if !yield(strconv.AppendInt(nil, n%b.keys, 10), value) {
+			var prefix []byte
+			if b.prefixes > 0 {
+				prefix = []byte(appPrefix(int(n) % b.prefixes))
+			}
+			if !yield(strconv.AppendInt(prefix, n%b.keys, 10), value) {
 				return
 			}
 			n++
@@ -116,6 +122,11 @@ func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKi
 	w.keys = values
 	w.total = values
 	w.valueBytes = valueKiB << 10
+	return writeAll(ctx, c, leader, w)
+}
+
+// writeAll runs a workload that has a total, and returns when all members have its values.
+func writeAll(ctx context.Context, c *cluster, leader *member, w workload) error {
 	l, err := startLoad(ctx, c, leader, w)
 	if err != nil {
 		return err
@@ -126,7 +137,7 @@ func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKi
 }
 
 func (l *load) write(ctx context.Context, to client) {
-	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys}
+	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
 	served := sync.OnceFunc(func() { l.served.Add(1) })
 	for ctx.Err() == nil {
 		b.first = l.begun.Add(int64(l.batch)) - int64(l.batch)

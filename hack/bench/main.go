@@ -21,7 +21,7 @@ type options struct {
 	rounds              int
 	duration            time.Duration
 	joinMB, replayMB    int
-	tableKeys           int
+	tableKeys, sharedMB int
 	quorums, properties []string
 	etcd, nats          string
 	hashicorpBatch      int
@@ -54,6 +54,7 @@ func parseFlags() *options {
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
+	flag.IntVar(&o.sharedMB, "shared-mb", 100, "size of the other keys in the family shared")
 	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load writes and loads")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
@@ -76,7 +77,7 @@ func beside(program string) string {
 }
 
 func run(o *options) error {
-	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys) < 1 || o.duration <= 0 {
+	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys, o.sharedMB) < 1 || o.duration <= 0 {
 		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
 	}
 	chosen, err := chooseScenarios(o.scenarios)

@@ -145,6 +145,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 	}
 	choose("peers", slices.Concat(peerScenarios(), tableScenarios()))
 	choose("fanout", fanoutScenarios())
+	choose("shared", sharedScenarios())
 	choose("growth", growthScenarios())
 	if len(unknown) > 0 {
 		return nil, fmt.Errorf("-scenarios %q: want %s", unknown[0], scenarioNames())
@@ -154,7 +155,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), growthScenarios()) {
+	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), growthScenarios()) {
 		names = append(names, s.name)
 	}
 	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")
