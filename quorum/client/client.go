@@ -88,6 +88,8 @@ type conn struct {
 	epoch    int32         // an epoch that is known to be in this member's log; saves a verification
 	timeout  time.Duration // for each request; 0: none
 	broken   bool          // a request ended without its response, so the connection cannot be used again
+
+	monitored *monitoredConn // the same connection, if requests report to a monitor; otherwise nil
 }
 
 func newConn(nc net.Conn, address string) *conn {
@@ -110,7 +112,9 @@ func (k *conn) during(ctx context.Context, f func() error) error {
 // handshake exchanges ApiVersions.
 func (c *Client) handshake(ctx context.Context, k *conn) (err error) {
 	k.setDeadline(k.SetReadDeadline, 0)
+	k.requested(wire.ApiVersions)
 	if k.versions, err = transport.Handshake(k.Conn, k.in, clientID); err == nil {
+		k.responded()
 		return nil
 	}
 	if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, k.address) {
@@ -206,6 +210,7 @@ func (k *conn) send(req kmsg.Request, lowest, highest int16) error {
 	k.next = (k.next + 1) & math.MaxInt32
 	k.broken = true
 	k.setDeadline(k.SetWriteDeadline, 0)
+	k.requested(req.Key())
 	_, err := k.Write(formatRequest(req, k.next))
 	return err
 }
@@ -226,17 +231,36 @@ func (k *conn) receive(req kmsg.Request, wait time.Duration, resp kmsg.Response)
 		return fmt.Errorf("responded to request %d instead of %d", got, k.next)
 	}
 	k.broken = false
-	body := frame[4:]
-	if resp.IsFlexible() {
-		body, err = skipTags(body)
-	}
-	if err == nil {
-		err = resp.ReadFrom(body)
-	}
-	if err != nil {
+	k.responded()
+	if err := decodeResponse(frame[4:], resp); err != nil {
 		return fmt.Errorf("response to %s: %w", kmsg.NameForKey(req.Key()), err)
 	}
+	if k.monitored != nil {
+		k.monitored.monitor.recordResult(k.address, resp)
+	}
 	return nil
+}
+
+func (k *conn) requested(key int16) {
+	if k.monitored != nil {
+		k.monitored.requested(key)
+	}
+}
+
+func (k *conn) responded() {
+	if k.monitored != nil {
+		k.monitored.responded()
+	}
+}
+
+// decodeResponse decodes what follows a response's correlation id.
+func decodeResponse(body []byte, resp kmsg.Response) (err error) {
+	if resp.IsFlexible() {
+		if body, err = skipTags(body); err != nil {
+			return err
+		}
+	}
+	return resp.ReadFrom(body)
 }
 
 // skipTags skips the tagged fields of a response header. Neither Kafka nor our members send any.

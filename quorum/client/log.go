@@ -90,7 +90,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.ProduceRequestTimeout(produceTimeout),
 		kgo.RequestTimeoutOverhead(3 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
-		kgo.Dialer(q.dialMonitored),
+		kgo.Dialer(q.dialForKgo),
 	}
 	options = append(options, q.client.saslOptions()...)
 	var err error

@@ -141,7 +141,7 @@ func (q *requester) findLeader(ctx context.Context) (topology, error) {
 var errKnowsNoLeader = errors.New("knows no leader")
 
 func (q *requester) askForLeader(ctx context.Context, address string) error {
-	// The monitor reads the Metadata response on this connection, and stores the topology.
+	// The connection reports the topology to the monitor.
 	k, t, err := q.connect(ctx, q.dialMonitored, address)
 	if err != nil {
 		return err

@@ -18,6 +18,8 @@ import (
 // monitor observes the connections of one Log or Table. It records the last error and the time of the last progress,
 // which the Kafka client franz-go does not expose, and it paces all dials.
 //
+// The client's own requests report their results to it (conn.receive, reader.parse). Those of franz-go are decoded by kgoConn.
+//
 // Invariants:
 //   - pending counts the calls that wait for a member. While it is 0, no idle timeout runs.
 //   - lastProgress belongs to all calls, because they wait for each other's requests. But an idle timeout counts from the
@@ -246,31 +248,29 @@ func (m *monitor) takeDial(address string) time.Duration {
 	return 0
 }
 
-// watch wraps dial so that its connections are monitored.
-func (m *monitor) watch(dial DialFunc) DialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		timeout := m.responseTimeout(address)
-		if timeout == 0 || m.failover.avoids(address) || !m.awaitDial(ctx, address) {
-			return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
-		}
-		within, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		stall := m.failover.watch(address, cancel)
-		stall.expect(stallAfter)
-		c, err := dial(within, network, address)
-		stall.close()
-		switch {
-		case err == nil:
-			return newMonitoredConn(c, m, address, timeout), nil
-		case expired(ctx) && m.served.Load(): // the caller's deadline has just passed, which says nothing about the member
-		case within.Err() != nil && ctx.Err() == nil:
-			m.recordResponse(address, false)
-			err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded} // franz-go would not retry a cancellation
-		default:
-			m.unreachable(address, withAddress(address, err))
-		}
-		return nil, m.retriable(address, err)
+// dial opens a monitored connection.
+func (m *monitor) dial(ctx context.Context, address string, connect func(context.Context, string) (net.Conn, error)) (*monitoredConn, error) {
+	timeout := m.responseTimeout(address)
+	if timeout == 0 || m.failover.avoids(address) || !m.awaitDial(ctx, address) {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	}
+	within, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stall := m.failover.watch(address, cancel)
+	stall.expect(stallAfter)
+	c, err := connect(within, address)
+	stall.close()
+	switch {
+	case err == nil:
+		return newMonitoredConn(c, m, address, timeout), nil
+	case expired(ctx) && m.served.Load(): // the caller's deadline has just passed, which says nothing about the member
+	case within.Err() != nil && ctx.Err() == nil:
+		m.recordResponse(address, false)
+		err = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded} // franz-go would not retry a cancellation
+	default:
+		m.unreachable(address, withAddress(address, err))
+	}
+	return nil, m.retriable(address, err)
 }
 
 // retriable turns io.EOF into an error that franz-go retries, once the connection settings are known

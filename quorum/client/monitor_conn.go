@@ -1,7 +1,6 @@
 package client
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,15 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// monitoredConn is a connection whose deadlines are idle timeouts: every transferred byte extends them. It also decodes the
-// responses to Produce, InitProducerId and Metadata, for their errors and the topology.
+// monitoredConn is a connection whose deadlines are idle timeouts: every transferred byte extends them. It does not look at the
+// bytes. Its user calls requested and responded, so that it knows when a response is overdue.
 type monitoredConn struct {
 	net.Conn
 	monitor *monitor
@@ -27,22 +22,18 @@ type monitoredConn struct {
 	writing deadline
 	stall   *stallWatch
 
-	mu          sync.Mutex // guards the fields below it: one goroutine writes, another reads
-	inFlight    map[int32]wire.Header
-	unread      int   // bytes sent since the last response, which the member may not have received yet
-	lastKey     int16 // API key of the last request
-	outstanding int   // requests without a complete response
+	firstTimeout time.Duration // timeout for the first response; 0 once that has arrived. Only the reading goroutine uses it.
 
-	// Only the reading goroutine uses these fields.
-	firstTimeout time.Duration // timeout for the first response; 0 once that has arrived
-	response     []byte        // the part of the current response that has arrived
-	skip         int           // remaining bytes of a response that is not decoded
-	records      bool          // the skipped response carries records
+	mu          sync.Mutex // guards the fields below it: one goroutine writes, another reads
+	unread      int        // bytes sent since the last response, which the member may not have received yet
+	received    int        // bytes received since the last request
+	lastKey     int16      // API key of the last request
+	outstanding int        // requests without a complete response
 }
 
 func newMonitoredConn(c net.Conn, m *monitor, address string, timeout time.Duration) *monitoredConn {
 	return &monitoredConn{
-		Conn: c, monitor: m, address: address, firstTimeout: timeout, inFlight: map[int32]wire.Header{},
+		Conn: c, monitor: m, address: address, firstTimeout: timeout,
 		reading: deadline{set: c.SetReadDeadline}, writing: deadline{set: c.SetWriteDeadline},
 		stall: m.failover.watch(address, func() { _ = c.Close() }),
 	}
@@ -97,34 +88,32 @@ func (c *monitoredConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.writing.until(t, 0), c.reading.until(t, 0))
 }
 
-// Write expects exactly one request in each call. Both franz-go and the type conn write that way.
-func (c *monitoredConn) Write(request []byte) (written int, err error) {
-	h, _, err := wire.ReadHeader(request[min(4, len(request)):])
-	if err != nil {
-		return c.Conn.Write(request)
-	}
+// requested is called before a request is written.
+func (c *monitoredConn) requested(key int16) {
 	c.mu.Lock()
-	c.unread += len(request)
-	c.lastKey = h.Key
+	defer c.mu.Unlock()
+	c.lastKey, c.received = key, 0
 	c.outstanding++
 	if c.outstanding == 1 {
-		c.stall.expect(c.stallLimit(h.Key))
+		c.restartStallTimer()
 	}
-	switch h.Key {
-	case wire.Produce, wire.Fetch, wire.Metadata, wire.InitProducerID:
-		c.inFlight[h.Correlation] = h
+}
+
+// responded is called after a whole response was read.
+func (c *monitoredConn) responded() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outstanding = max(c.outstanding-1, 0)
+	c.restartStallTimer()
+}
+
+// restartStallTimer stops the timer if no request is outstanding. The caller holds mu.
+func (c *monitoredConn) restartStallTimer() {
+	if c.outstanding == 0 {
+		c.stall.expect(0)
+	} else {
+		c.stall.expect(c.stallLimit(c.lastKey))
 	}
-	c.mu.Unlock()
-	for written < len(request) && err == nil {
-		var n int
-		n, err = c.Conn.Write(request[written:min(written+writeAtOnce, len(request))])
-		written += n
-		c.writing.extend()
-		if h.Key == wire.Produce && n > 0 {
-			c.monitor.bytesMoved(n)
-		}
-	}
-	return written, err
 }
 
 // stallLimit is how long a request may be without a response before the other members are asked who leads.
@@ -141,17 +130,21 @@ func (c *monitoredConn) stallLimit(key int16) time.Duration {
 	}
 }
 
-// received restarts the stall timer after bytes have arrived, or stops it if no request is
-// outstanding. responses is the number of responses that those bytes completed.
-func (c *monitoredConn) received(responses int) {
+func (c *monitoredConn) Write(request []byte) (written int, err error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.outstanding = max(c.outstanding-responses, 0)
-	if c.outstanding == 0 {
-		c.stall.expect(0)
-	} else {
-		c.stall.expect(c.stallLimit(c.lastKey))
+	c.unread += len(request)
+	appending := c.lastKey == wire.Produce
+	c.mu.Unlock()
+	for written < len(request) && err == nil {
+		var n int
+		n, err = c.Conn.Write(request[written:min(written+writeAtOnce, len(request))])
+		written += n
+		c.writing.extend()
+		if appending && n > 0 {
+			c.monitor.bytesMoved(n)
+		}
 	}
+	return written, err
 }
 
 func (c *monitoredConn) Read(p []byte) (int, error) {
@@ -168,143 +161,35 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 		}
 	}
 	if n > 0 {
-		c.reading.extend()
-	}
-	responses := 0
-	for data := p[:n]; len(data) > 0; {
-		if k := min(c.skip, len(data)); k > 0 {
-			data, c.skip = data[k:], c.skip-k
-			awaited := c.records && c.monitor.reading.Load() > 0
-			if awaited {
-				c.monitor.bytesMoved(0)
-			}
-			if awaited && c.skip == 0 {
-				c.monitor.attempted(true)
-			}
-		} else {
-			data = c.scan(data)
-		}
-		if c.skip == 0 && len(c.response) == 0 {
-			responses++
-		}
-	}
-	if n > 0 {
-		c.received(responses)
+		c.arrived(n)
 	}
 	return n, c.monitor.retriable(c.address, err)
-}
-
-// Close records requests without a response as failed attempts.
-func (c *monitoredConn) Close() error {
-	c.mu.Lock()
-	for _, h := range c.inFlight {
-		if h.Key == wire.Produce || h.Key == wire.Fetch {
-			c.monitor.attempted(false)
-			break
-		}
-	}
-	c.mu.Unlock()
-	c.stall.close()
-	return c.Conn.Close()
 }
 
 // emptyFetch is an upper bound on the size of a Fetch response without records.
 const emptyFetch = 1 << 10
 
-// scan consumes received bytes of the current response, and returns the bytes that follow it.
-func (c *monitoredConn) scan(data []byte) []byte {
-	const head = 8 // 4 bytes of length, and 4 of correlation id
-	more := func(size int) bool {
-		k := min(size-len(c.response), len(data))
-		c.response, data = append(c.response, data[:k]...), data[k:]
-		return len(c.response) == size
-	}
-	if len(c.response) < head && !more(head) {
-		return data
-	}
-	// A size below head is invalid in Kafka's protocol.
-	size := max(4+int(binary.BigEndian.Uint32(c.response)), head)
-	correlation := int32(binary.BigEndian.Uint32(c.response[4:]))
+// arrived records that a part of a response was read. On a slow network, that is progress for a call that waits for records.
+func (c *monitoredConn) arrived(n int) {
+	c.reading.extend()
 	c.mu.Lock()
-	h, wanted := c.inFlight[correlation]
+	defer c.mu.Unlock()
 	c.unread = 0
-	c.mu.Unlock()
-	if !wanted || h.Key == wire.Fetch {
-		c.mu.Lock()
-		delete(c.inFlight, correlation)
-		c.mu.Unlock()
-		c.response = c.response[:0]
-		c.skip = size - head
-		c.records = wanted && size > emptyFetch
-		return data
+	c.received += n
+	c.restartStallTimer()
+	hasRecords := c.lastKey == wire.Fetch && c.received > emptyFetch
+	if hasRecords && c.monitor.reading.Load() > 0 {
+		c.monitor.bytesMoved(0)
 	}
-	if more(size) {
-		c.mu.Lock()
-		delete(c.inFlight, correlation)
-		c.mu.Unlock()
-		c.recordResult(h, c.response[4:])
-		c.response = nil
-	}
-	return data
 }
 
-// recordResult records the error code that a response has for the quorum's only partition.
-func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
-	resp := kmsg.ResponseForKey(h.Key)
-	resp.SetVersion(h.Version)
-	body := frame[4:]
-	if resp.IsFlexible() {
-		body = body[min(1, len(body)):] // skip the header's empty list of tagged fields
+// Close records an append or read without a response as a failed attempt.
+func (c *monitoredConn) Close() error {
+	c.mu.Lock()
+	if c.outstanding > 0 && (c.lastKey == wire.Produce || c.lastKey == wire.Fetch) {
+		c.monitor.attempted(false)
 	}
-	if resp.ReadFrom(body) != nil {
-		return // the code that sent the request reports the malformed response
-	}
-	var code int16
-	var message *string
-	switch r := resp.(type) {
-	case *kmsg.ProduceResponse:
-		for _, t := range r.Topics {
-			for _, p := range t.Partitions {
-				code, message = p.ErrorCode, p.ErrorMessage
-			}
-		}
-		if raft.ErrorCode(code) == record.ConditionFailed {
-			// A failed condition is a normal outcome. Do not report it as the reason for a later timeout.
-			code = 0
-		}
-		c.monitor.attempted(code == 0)
-		c.monitor.setLeaderless(raft.ErrorCode(code) == raft.NotLeaderOrFollower)
-	case *kmsg.InitProducerIDResponse:
-		// Explain an authorization failure here, because franz-go may retry it without reporting it.
-		code = r.ErrorCode
-		if raft.ErrorCode(code) == raft.ClusterAuthorization {
-			message = new(wantRole + appendingRoles)
-		}
-	case *kmsg.MetadataResponse:
-		c.monitor.served.Store(true)
-		named := topologyOf(r)
-		c.monitor.failover.learn(named)
-		for _, t := range r.Topics {
-			code = t.ErrorCode
-			for _, p := range t.Partitions {
-				code = p.ErrorCode
-				if named.leader == "" || named.leader == c.address { // a follower may name a leader that is gone
-					c.monitor.setLeaderless(named.leader == "")
-				}
-			}
-		}
-	}
-	if c := raft.ErrorCode(code); message == nil && (c == wire.LeaderNotAvailable || c == wire.CoordinatorNotAvailable) {
-		message = new("it cannot reach a leader")
-	}
-	c.monitor.mu.Lock()
-	defer c.monitor.mu.Unlock()
-	switch err := check(code, message); {
-	case err != nil:
-		c.monitor.responseErr, c.monitor.responseKey = fmt.Errorf("%s answers %w", c.address, err), h.Key
-	// Only a successful Produce, or a success of the kind of request that failed, clears the error. For
-	// example, a successful Metadata response does not show that the leader accepts appends.
-	case h.Key == wire.Produce || h.Key == c.monitor.responseKey:
-		c.monitor.responseErr = nil
-	}
+	c.mu.Unlock()
+	c.stall.close()
+	return c.Conn.Close()
 }

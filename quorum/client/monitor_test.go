@@ -101,7 +101,8 @@ func (s said) Read(p []byte) (int, error) { return s.Reader.Read(p) }
 // reports that.
 func TestResponseShorterThanItsHeader(t *testing.T) {
 	for length := range byte(9) {
-		c := newMonitoredConn(said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}, &monitor{}, "address", time.Second)
+		peer := said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}
+		c := newKgoConn(newMonitoredConn(peer, &monitor{}, "address", time.Second))
 		c.inFlight[7] = wire.Header{Key: wire.Produce, Version: 9}
 		if n, err := c.Read(make([]byte, 100)); n != 14 || err != nil {
 			t.Errorf("an answer of %d bytes: %d, %v", length, n, err)

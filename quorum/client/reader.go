@@ -372,9 +372,9 @@ func (r *reader) parse(p fetchResponse) (fetched, error) {
 			next, epoch = s.Next, int32(s.Epoch)
 		}
 		f.gap = s.SnapshotEnd > 0 || next/record.JumpUnit > f.from/record.JumpUnit
-		if m := r.requester.monitor; next > f.from && m.reading.Load() > 0 {
-			m.attempted(true) // the monitor cannot tell that from the size of the response
-		}
+	}
+	if m := r.requester.monitor; next > f.from && m.reading.Load() > 0 {
+		m.attempted(true)
 	}
 	r.position.offset, r.position.lastEpoch = next, epoch
 	return f, nil

@@ -57,21 +57,40 @@ func (c *Client) newRequester(bootstrap []string) *requester {
 	return q
 }
 
-func (q *requester) dialMonitored(ctx context.Context, network, address string) (net.Conn, error) {
-	return q.monitor.watch(q.dial)(ctx, network, address)
+// dialForKgo opens a connection for franz-go.
+func (q *requester) dialForKgo(ctx context.Context, _, address string) (net.Conn, error) {
+	c, err := q.monitor.dial(ctx, address, q.client.connect)
+	if err != nil {
+		return nil, err
+	}
+	return newKgoConn(c), nil
 }
 
-func (q *requester) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	return q.client.connect(ctx, address)
+// dialMonitored opens a connection whose requests report to the monitor.
+func (q *requester) dialMonitored(ctx context.Context, address string) (*conn, error) {
+	c, err := q.monitor.dial(ctx, address, q.client.connect)
+	if err != nil {
+		return nil, err
+	}
+	k := newConn(c, address)
+	k.monitored = c
+	return k, nil
+}
+
+func (q *requester) dial(ctx context.Context, address string) (*conn, error) {
+	c, err := q.client.connect(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return newConn(c, address), nil
 }
 
 // connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
-func (q *requester) connect(ctx context.Context, dial DialFunc, address string) (*conn, topology, error) {
-	nc, err := dial(ctx, "tcp", address)
+func (q *requester) connect(ctx context.Context, dial func(context.Context, string) (*conn, error), address string) (*conn, topology, error) {
+	k, err := dial(ctx, address)
 	if err != nil {
 		return nil, topology{}, withAddress(address, err)
 	}
-	k := newConn(nc, address)
 	k.timeout = q.client.timeout()
 	var t topology
 	err = k.during(ctx, func() (err error) {

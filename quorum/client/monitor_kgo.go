@@ -1,0 +1,95 @@
+package client
+
+import (
+	"encoding/binary"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// kgoConn is a connection of franz-go, which does not report the results of requests that it retries. So kgoConn finds the
+// requests and responses in the bytes, and reports them as conn does its own. A Log uses franz-go only to append.
+type kgoConn struct {
+	*monitoredConn
+
+	inFlightMu sync.Mutex // one goroutine writes, another reads
+	inFlight   map[int32]wire.Header
+
+	// Only the reading goroutine uses these fields.
+	response []byte // the part of the current response that has arrived
+	skip     int    // remaining bytes of a response that is not decoded
+}
+
+func newKgoConn(c *monitoredConn) *kgoConn {
+	return &kgoConn{monitoredConn: c, inFlight: map[int32]wire.Header{}}
+}
+
+// Write expects exactly one request in each call, as franz-go writes them.
+func (c *kgoConn) Write(request []byte) (int, error) {
+	if h, _, err := wire.ReadHeader(request[min(4, len(request)):]); err == nil {
+		c.requested(h.Key)
+		if h.Key == wire.Produce || h.Key == wire.Metadata || h.Key == wire.InitProducerID {
+			c.inFlightMu.Lock()
+			c.inFlight[h.Correlation] = h
+			c.inFlightMu.Unlock()
+		}
+	}
+	return c.monitoredConn.Write(request)
+}
+
+func (c *kgoConn) Read(p []byte) (int, error) {
+	n, err := c.monitoredConn.Read(p)
+	for data := p[:n]; len(data) > 0; {
+		if k := min(c.skip, len(data)); k > 0 {
+			data, c.skip = data[k:], c.skip-k
+		} else {
+			data = c.scan(data)
+		}
+		if c.skip == 0 && len(c.response) == 0 {
+			c.responded()
+		}
+	}
+	return n, err
+}
+
+// scan consumes received bytes of the current response, and returns the bytes that follow it.
+func (c *kgoConn) scan(data []byte) []byte {
+	const head = 8 // 4 bytes of length, and 4 of correlation id
+	more := func(size int) bool {
+		k := min(size-len(c.response), len(data))
+		c.response, data = append(c.response, data[:k]...), data[k:]
+		return len(c.response) == size
+	}
+	if len(c.response) < head && !more(head) {
+		return data
+	}
+	// A size below head is invalid in Kafka's protocol.
+	size := max(4+int(binary.BigEndian.Uint32(c.response)), head)
+	correlation := int32(binary.BigEndian.Uint32(c.response[4:]))
+	c.inFlightMu.Lock()
+	h, wanted := c.inFlight[correlation]
+	c.inFlightMu.Unlock()
+	switch {
+	case !wanted:
+		c.response = c.response[:0]
+		c.skip = size - head
+	case more(size):
+		c.inFlightMu.Lock()
+		delete(c.inFlight, correlation)
+		c.inFlightMu.Unlock()
+		c.decode(h, c.response[head:])
+		c.response = nil
+	}
+	return data
+}
+
+// decode passes a response to the monitor. franz-go reports one that is malformed.
+func (c *kgoConn) decode(h wire.Header, body []byte) {
+	resp := kmsg.ResponseForKey(h.Key)
+	resp.SetVersion(h.Version)
+	if decodeResponse(body, resp) == nil {
+		c.monitor.recordResult(c.address, resp)
+	}
+}
