@@ -4,8 +4,8 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,6 +72,9 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	in := bufio.NewReader(conn)
+	if err := introduce(conn, in); err != nil {
+		return 0, err
+	}
 	request := kmsg.NewPtrFetchRequest()
 	request.Version = fetchVersion
 	request.MinBytes = 1
@@ -80,7 +83,6 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 	p := &request.Topics[0].Partitions[0]
 	p.PartitionMaxBytes = 1 << 20
 	var frame []byte
-	refreshed := false
 	for *offset < until {
 		p.FetchOffset = *offset
 		if _, err := conn.Write(formatter.AppendRequest(frame[:0], request, 0)); err != nil {
@@ -90,10 +92,6 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 			return 0, err
 		}
 		found, err := fetched(frame[4:])
-		if errors.Is(err, kerr.NotLeaderForPartition) && !refreshed {
-			refreshed = true // a member asks a client without a software name to refresh its metadata before a redirect
-			continue
-		}
 		if err != nil {
 			return 0, fmt.Errorf("fetch from offset %d: %w", *offset, err)
 		}
@@ -109,6 +107,16 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 		}
 	}
 	return m.ID, nil
+}
+
+// introduce sends a software name, because a member spreads only the clients that it knows over the observers.
+func introduce(conn net.Conn, in *bufio.Reader) error {
+	request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "kraft-operator-bench", ClientSoftwareVersion: "1"}
+	if _, err := conn.Write(formatter.AppendRequest(nil, request, 0)); err != nil {
+		return err
+	}
+	_, err := readFrame(in, nil)
+	return err
 }
 
 func fetched(answer []byte) (*kmsg.FetchResponseTopicPartition, error) {

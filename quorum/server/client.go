@@ -267,8 +267,8 @@ func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRe
 	})
 }
 
-// metadata returns the leader and all members that clients can connect to.
-func (s *server) metadata() *wire.MetadataResponse {
+// viewForMetadata returns the current view, but waits briefly for the voters of a quorum that has just formed.
+func (s *server) viewForMetadata() *view {
 	v := s.view.Load()
 	// A client keeps the first response that names a leader for minutes. If that listed only the leader, the client
 	// could not find the next one.
@@ -276,11 +276,21 @@ func (s *server) metadata() *wire.MetadataResponse {
 		time.Sleep(10 * time.Millisecond)
 		v = s.view.Load()
 	}
+	return v
+}
+
+// metadata returns the leader and all members that clients can connect to.
+func metadata(v *view) *wire.MetadataResponse {
 	m := &wire.MetadataResponse{
 		Brokers:    v.Nodes(config.Client),
 		Controller: v.LeaderForClients(),
 		Leader:     v.LeaderForClients(),
 		Epoch:      v.Election.Epoch,
+	}
+	if v.Table.Version == 0 && !v.IsVoter {
+		// A starting observer knows only itself. Java would forget all other members, and find none if this one were
+		// removed. It ignores an empty list, which a starting Kafka broker returns too.
+		m.Brokers = nil
 	}
 	if _, reachable := v.Node(m.Leader, config.Client); !reachable {
 		m.Error = wire.LeaderNotAvailable
@@ -304,11 +314,19 @@ func (s *server) metadata() *wire.MetadataResponse {
 // metadataFor adapts the metadata to one client. It rewrites the addresses for the client's listener
 // before it calls addStandIns, because that function copies the leader's address.
 func (s *server) metadataFor(r *request) *wire.MetadataResponse {
-	m := s.metadata()
+	v := s.viewForMetadata()
+	m := metadata(v)
 	if r.route != nil {
 		r.route.apply(m)
 		r.route = nil
 	}
-	s.addStandIns(r, m)
+	if m.Leader == raft.None {
+		// librdkafka 2.4 to 2.6 keeps the first leader that it learns for an epoch, even if that is none. Kafka never has
+		// both in one epoch, but a member enters an epoch before the election.
+		m.Epoch--
+	}
+	if r.needsStandIns() {
+		addStandIns(m, v.Table)
+	}
 	return m
 }

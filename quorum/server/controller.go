@@ -78,9 +78,9 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 		}
 		l.reportConflict(r, l.guard.OnFetch(l.now(), r.peer(), f.Replica))
 		if r.Tag != nil && f.Epoch == l.epoch {
-			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
+			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn)
 			l.groupRecords[f.Replica.ID] = r.Tag.GroupRecords
-			l.recordLoad(f, r.conn.ID, r.Tag.Load)
+			l.recordLoad(f, r.Tag.Load)
 		}
 	}
 	if r.Tag != nil {

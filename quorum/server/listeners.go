@@ -36,7 +36,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 			p.access.Closed(name, c, why)
 			p.Log.Log(context.Background(), level, "Closed connection", "listener", name, "peer", c.Remote.String(), "err", why)
 			if name == p.cfg.ControllerListener {
-				_ = p.Post(func(l *Loop) { l.dropLoad(c.ID) })
+				_ = p.Post(func(l *Loop) { l.dropReplica(c.ID) })
 				_ = p.Post(func(l *Loop) { l.guard.OnClose(raft.ConnID(c.ID)) })
 			}
 			p.readers.Forget(c)

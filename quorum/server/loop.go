@@ -212,19 +212,19 @@ func (l *Loop) syncLeadership() {
 	l.members.self.Rack = l.rack()
 	leads, epoch := l.replica.Leads()
 	if leads != l.leads || epoch != l.epoch {
-		l.resetPool(epoch)
+		l.resetPool()
 	}
 	if leads {
 		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
 			l.trace = admin.Trace{} // discard the old trace: its offsets may now hold other records
-			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
+			l.ledSince, l.nextPrune = l.now(), l.now().Add(beatEvery)
 			l.groupRecords, l.nextGroupRepair = map[raft.NodeID]wire.GroupRecords{}, 0
 		}
 		l.members.setSelf(l.now(), epoch, l.replica.BelowReserve())
 		if l.now() >= l.nextPrune {
-			l.members.prune(l.now(), epoch, l.replica.Status().Voters)
+			l.members.prune(l.now(), epoch, l.replica.Status().Voters, l.maxReaderLag())
 			l.nextPrune = l.now().Add(beatEvery)
 		}
 	}

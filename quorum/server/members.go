@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -15,6 +17,9 @@ import (
 // wire.FetchTag), and returns the table to replicas whose copy is older. A new leader continues from
 // its own copy. The upper 32 bits of the table's version are the epoch, so a new leader's versions
 // exceed all earlier ones.
+//
+// Every member answers Metadata requests from its copy. The leader marks a member as silent when it stops fetching,
+// so that no member sends clients to it.
 type members struct {
 	self    wire.Member
 	version int64
@@ -24,12 +29,16 @@ type members struct {
 type member struct {
 	wire.Member
 	lastFetch raft.Instant // leader only: time of the last Fetch, or of the start of this leadership
+	conn      uint64       // leader only: ID of the connection of the last Fetch
 }
 
-// forgetAfter is how long the leader lists a member that has stopped fetching. Kafka's observer
-// session timeout of 300 s would be too long: a client that is sent to a dead member waits for its own
-// timeout.
-const forgetAfter = 30 * time.Second
+const (
+	// forgetAfter is how long the leader keeps the addresses of an observer that has stopped fetching.
+	forgetAfter = 30 * time.Second
+	// standInFor is how long it keeps the observer's ID, for addStandIns. It exceeds the 30 minutes for which franz-go
+	// keeps a preferred read replica.
+	standInFor = 35 * time.Minute
+)
 
 func newMembers(self wire.Member) *members {
 	return &members{self: self, byID: map[raft.NodeID]member{self.Key.ID: {Member: self}}}
@@ -39,7 +48,7 @@ func newMembers(self wire.Member) *members {
 func (m *members) lead(now raft.Instant, epoch raft.Epoch) {
 	m.bump(epoch)
 	for id, e := range m.byID {
-		e.lastFetch = now
+		e.lastFetch, e.conn = now, 0
 		m.byID[id] = e
 	}
 }
@@ -49,16 +58,16 @@ func (m *members) bump(epoch raft.Epoch) {
 }
 
 // recordFetch stores what a replica reported about itself in a Fetch.
-func (m *members) recordFetch(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey, tag *wire.FetchTag, from *raft.Peer) {
+func (m *members) recordFetch(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey, tag *wire.FetchTag, conn *transport.Conn) {
 	next := wire.Member{Key: key, Listeners: tag.Listeners, Rack: tag.Rack, BelowReserve: tag.BelowReserve}
-	if from != nil && from.Key == key {
+	if from := conn.From.Load(); from != nil && from.Key == key {
 		next.Address = from.Address
 	}
 	before, known := m.byID[key.ID]
 	if !known || !same(before.Member, next) {
 		m.bump(epoch)
 	}
-	m.byID[key.ID] = member{Member: next, lastFetch: now}
+	m.byID[key.ID] = member{Member: next, lastFetch: now, conn: conn.ID}
 }
 
 // setSelf updates the leader's own entry.
@@ -71,21 +80,56 @@ func (m *members) setSelf(now raft.Instant, epoch raft.Epoch, belowReserve bool)
 	m.byID[m.self.Key.ID] = member{Member: m.self, lastFetch: now}
 }
 
-// prune removes observers that have stopped fetching and marks such voters as silent. Only the leader
-// calls it.
-func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet) {
+// fetchingOn returns the member whose last Fetch arrived on a connection.
+func (m *members) fetchingOn(conn uint64) (raft.NodeID, bool) {
 	for id, e := range m.byID {
-		_, votes := voters.ByID(id)
-		if id == m.self.Key.ID || e.lastFetch.Add(forgetAfter) >= now || votes && e.Silent {
+		if e.conn == conn {
+			return id, true
+		}
+	}
+	return raft.None, false
+}
+
+// silence hides a member from clients until its next Fetch. A majority of the voters always stays visible: this leader
+// may be the one that is cut off, and its clients must be able to find the next leader.
+func (m *members) silence(id raft.NodeID, epoch raft.Epoch, voters raft.VoterSet) {
+	others := 0
+	for _, v := range voters {
+		if v.Key.ID != id && !m.byID[v.Key.ID].Silent {
+			others++
+		}
+	}
+	e := m.byID[id]
+	_, servesClients := raft.Find(e.Listeners, config.Client)
+	_, votes := voters.ByID(id)
+	if e.Silent || !servesClients || votes && others < voters.Majority() {
+		return
+	}
+	e.Silent = true
+	m.byID[id] = e
+	m.bump(epoch)
+}
+
+// prune silences the members that have not fetched within the timeout, and later removes those that are not voters.
+// Only the leader calls it.
+func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet, timeout time.Duration) {
+	for id, e := range m.byID {
+		idle := time.Duration(now - e.lastFetch)
+		if id == m.self.Key.ID || idle <= timeout {
 			continue
 		}
-		if votes {
-			e.Silent = true
-			m.byID[id] = e
-		} else {
-			delete(m.byID, id)
+		m.silence(id, epoch, voters)
+		if _, votes := voters.ByID(id); votes || idle <= forgetAfter {
+			continue
 		}
-		m.bump(epoch)
+		switch {
+		case !m.byID[id].Silent, idle > standInFor:
+			delete(m.byID, id)
+			m.bump(epoch)
+		case len(e.Listeners) > 0:
+			m.byID[id] = member{Member: wire.Member{Key: raft.ReplicaKey{ID: id}, Silent: true}, lastFetch: e.lastFetch}
+			m.bump(epoch)
+		}
 	}
 }
 

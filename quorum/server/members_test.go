@@ -1,55 +1,98 @@
 package server
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Clients are not sent to a voter that has not fetched for 30 s, Kafka's replica.lag.time.max.ms.
-// Peers keep its address, and it reappears with its next Fetch.
-func TestSilentVotersAreNotShownToClients(t *testing.T) {
-	member := func(id raft.NodeID) wire.Member {
-		return wire.Member{Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{15: byte(id)}}, Listeners: []raft.Endpoint{
-			{Name: config.Client, Host: "q", Port: 9092}, {Name: config.Controller, Host: "q", Port: 9093},
-		}}
-	}
-	var voters raft.VoterSet
-	m := newMembers(member(0))
+// leaderTable is a leader's member table with the voters 0, 1 and 2, and the observer 1000. All have fetched at time 0.
+type leaderTable struct {
+	*members
+	t      *testing.T
+	voters raft.VoterSet
+}
+
+const silenceTimeout = 4 * time.Second
+
+func memberWithID(id raft.NodeID) wire.Member {
+	return wire.Member{Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{0: 1, 15: byte(id)}}, Listeners: []raft.Endpoint{
+		{Name: config.Client, Host: "q", Port: 9092}, {Name: config.Controller, Host: "q", Port: 9093},
+	}}
+}
+
+func newLeaderTable(t *testing.T) *leaderTable {
+	m := &leaderTable{members: newMembers(memberWithID(0)), t: t}
 	m.lead(0, 1)
+	m.fetch(0, 1, 2, 1000)
 	for id := range raft.NodeID(3) {
-		e := member(id)
-		voters = append(voters, raft.Voter{Key: e.Key, Endpoints: e.Listeners})
-		m.recordFetch(0, 1, e.Key, &wire.FetchTag{Listeners: e.Listeners}, nil)
+		m.voters = append(m.voters, raft.Voter{Key: memberWithID(id).Key})
 	}
-	see := func(what string, clients, peers int) {
-		t.Helper()
-		table := m.table(voters)
-		if c, p := len((&view{Table: table}).Nodes(config.Client)), len((&view{Table: table}).Nodes(config.Controller)); c != clients || p != peers {
-			t.Errorf("%s: clients see %d members and peers %d, want %d and %d", what, c, p, clients, peers)
-		}
+	return m
+}
+
+func (m *leaderTable) fetch(at time.Duration, ids ...raft.NodeID) {
+	for _, id := range ids {
+		e := memberWithID(id)
+		m.recordFetch(raft.Instant(at), 1, e.Key, &wire.FetchTag{Listeners: e.Listeners}, &transport.Conn{ID: uint64(id)})
 	}
-	see("all fetch", 3, 3)
-	later := raft.Instant(forgetAfter + time.Second)
-	m.recordFetch(later, 1, member(1).Key, &wire.FetchTag{Listeners: member(1).Listeners}, nil)
-	before := m.version
-	m.prune(later, 1, voters)
-	see("one is silent", 2, 3)
-	if m.version == before {
-		t.Error("the other members do not hear of it")
+}
+
+// listing says how many members clients and peers see, and how many get a stand-in.
+type listing struct{ clients, peers, standIns int }
+
+// expect prunes the table at a time, and checks that only a change gives it a new version.
+func (m *leaderTable) expect(at time.Duration, want listing) {
+	m.t.Helper()
+	before := m.table(m.voters)
+	m.prune(raft.Instant(at), 1, m.voters, silenceTimeout)
+	v := &view{Table: m.table(m.voters)}
+	response := &wire.MetadataResponse{Brokers: v.Nodes(config.Client)}
+	got := listing{clients: len(response.Brokers), peers: len(v.Nodes(config.Controller))}
+	addStandIns(response, v.Table)
+	if got.standIns = len(response.Brokers) - got.clients; got != want {
+		m.t.Errorf("after %v the table lists %+v, want %+v", at, got, want)
 	}
-	before = m.version
-	m.prune(later, 1, voters)
-	if m.version != before {
-		t.Error("the table changes again though nothing has happened")
+	if changed := !slices.EqualFunc(before.Members, v.Table.Members, same); changed != (v.Table.Version > before.Version) {
+		m.t.Errorf("after %v the version went from %d to %d, and the table has changed: %t", at, before.Version, v.Table.Version, changed)
 	}
-	m.recordFetch(later, 1, member(2).Key, &wire.FetchTag{Listeners: member(2).Listeners}, nil)
-	see("it is back", 3, 3)
-	m.prune(2*later, 1, voters)
-	m.prune(2*later, 1, voters[:1])
-	voters = voters[:1]
-	see("the silent ones are removed", 1, 1)
+}
+
+// Peers keep the address of a silent voter, and it reappears with its next Fetch.
+func TestSilentVotersAreNotShownToClients(t *testing.T) {
+	m := newLeaderTable(t)
+	m.expect(silenceTimeout, listing{4, 4, 0})
+	m.fetch(time.Hour, 1, 1000)
+	m.expect(time.Hour, listing{3, 4, 1})
+	m.expect(time.Hour, listing{3, 4, 1})
+	m.fetch(time.Hour, 2)
+	m.expect(time.Hour, listing{4, 4, 0})
+}
+
+func TestLeaderThatIsCutOffStillListsAMajority(t *testing.T) {
+	newLeaderTable(t).expect(2*silenceTimeout, listing{2, 4, 2})
+}
+
+func TestSilentObserverLosesItsAddressesAndLaterItsStandIn(t *testing.T) {
+	m := newLeaderTable(t)
+	for _, step := range []struct {
+		at   time.Duration
+		want listing
+	}{{forgetAfter, listing{3, 4, 1}}, {time.Minute, listing{3, 3, 1}}, {standInFor, listing{3, 3, 1}}, {time.Hour, listing{3, 3, 0}}} {
+		m.fetch(step.at, 1, 2)
+		m.expect(step.at, step.want)
+	}
+}
+
+func TestMemberWithoutAClientListenerGetsNoStandIn(t *testing.T) {
+	m, backup := newLeaderTable(t), memberWithID(2000)
+	m.recordFetch(0, 1, backup.Key, &wire.FetchTag{Listeners: backup.Listeners[1:]}, &transport.Conn{ID: 2000})
+	m.fetch(time.Minute, 1, 2, 1000)
+	m.expect(forgetAfter, listing{4, 5, 0})
+	m.expect(time.Minute, listing{4, 4, 0})
 }

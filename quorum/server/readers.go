@@ -33,9 +33,13 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	inRange := v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed
 	// A client of an earlier epoch may not know the leader, and must refresh its metadata anyway.
 	current := f.LeaderEpoch < 0 || f.LeaderEpoch >= v.Election.Epoch
-	blind, refreshTime := r.blindness()
+	// The table drops a member that has exited before the pool does.
+	reaches := func(id raft.NodeID) bool {
+		_, listed := v.Node(id, config.Client)
+		return listed && r.route.reaches(id)
+	}
 	d := s.readers.Route(s.now(), readers.Fetch{
-		Conn: r.conn, Rack: f.Rack, Offset: f.Offset, Reaches: r.route.reaches, Blind: blind, RefreshTime: refreshTime,
+		Conn: r.conn, Rack: f.Rack, Offset: f.Offset, Reaches: reaches, MayStall: !r.conn.Redirectable,
 		Movable: r.followsRedirects() && inRange && current,
 	})
 	r.conn.SetExpendable(d.Action == readers.Refuse)
@@ -53,8 +57,8 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		}
 		retry.Throttle = refusedReaderPause
 		return retry
-	case d.Action == readers.Refresh, d.Returned && (r.isFranzGo() || r.isJava()):
-		// The error makes the client refresh its metadata. franz-go and Java come back from a redirect if they lack
+	case d.Action == readers.Refresh, d.Returned:
+		// The error makes the client refresh its metadata. A client comes back from a redirect if it lacks
 		// the target's address, and old versions of Java do not look it up (KAFKA-14379).
 		return retry
 	}
@@ -79,7 +83,6 @@ func (s *server) releaseReader(r *request) bool {
 // readerReport is what the leader knows about the readers of one replica.
 type readerReport struct {
 	wire.ReaderLoad
-	conn     uint64       // ID of the connection on which the replica fetches
 	caughtUp bool         // the replica has reached the end of the leader's log at least once
 	poolSent raft.Instant // when the leader last sent the pool to the replica
 }
@@ -103,13 +106,13 @@ func (s *server) ownLoad() *wire.ReaderLoad {
 }
 
 // resetPool forgets the pool of an earlier epoch.
-func (l *Loop) resetPool(epoch raft.Epoch) {
+func (l *Loop) resetPool() {
 	l.pool = readerPool{reports: map[raft.NodeID]*readerReport{}}
-	l.readers.SetPool(l.now(), epoch, raft.None, nil)
+	l.readers.SetPool(l.now(), raft.None, nil)
 }
 
 // recordLoad stores the load in a replica's Fetch. Members of release 0.2.0 report none, and get no readers.
-func (l *Loop) recordLoad(f raft.FetchRequest, conn uint64, load *wire.ReaderLoad) {
+func (l *Loop) recordLoad(f raft.FetchRequest, load *wire.ReaderLoad) {
 	id := f.Replica.ID
 	if load == nil {
 		return
@@ -124,19 +127,20 @@ func (l *Loop) recordLoad(f raft.FetchRequest, conn uint64, load *wire.ReaderLoa
 		// Rebuild and send the pool now, so that the replica learns at once whether it is in the pool.
 		l.pool.next, report.poolSent = 0, 0
 	}
-	report.ReaderLoad, report.conn = *load, conn
+	report.ReaderLoad = *load
 	report.ID = id
 }
 
-// dropLoad takes a replica out of the pool as soon as its connection closes, since its process has probably exited.
-func (l *Loop) dropLoad(conn uint64) {
-	for id, report := range l.pool.reports {
-		if report.conn == conn {
-			delete(l.pool.reports, id)
-			l.pool.next = 0
-			l.maintainReaders()
-		}
+// dropReplica stops sending clients to a replica as soon as its connection closes, since its process has probably exited.
+func (l *Loop) dropReplica(conn uint64) {
+	id, found := l.members.fetchingOn(conn)
+	if !found || !l.leads {
+		return
 	}
+	l.members.silence(id, l.epoch, l.replica.Status().Voters)
+	delete(l.pool.reports, id)
+	l.pool.next = 0
+	l.maintainReaders()
 }
 
 // maxReaderLag is how long a member may lag behind the leader before it loses its readers.
@@ -190,7 +194,7 @@ func (l *Loop) usePool(leader raft.NodeID, voters raft.VoterSet, loads []wire.Re
 			ID: load.ID, Rack: l.members.byID[load.ID].Rack, Voter: votes, Readers: int(load.Readers), Capacity: int(load.Capacity),
 		})
 	}
-	l.readers.SetPool(l.now(), l.epoch, leader, pool)
+	l.readers.SetPool(l.now(), leader, pool)
 }
 
 // afterReaderDrain returns a context that ends when ctx does. On a follower that has readers it ends

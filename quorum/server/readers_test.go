@@ -28,7 +28,8 @@ type audience struct {
 	running sync.WaitGroup
 	written atomic.Int64
 	read    []*atomic.Int64
-	slack   time.Duration // added to each wait
+	paused  atomic.Bool // the applications of the franz-go consumers do not poll
+	idle    atomic.Bool // the writer appends nothing
 }
 
 func newAudience(t *testing.T, q *memquorum.Quorum) *audience {
@@ -55,6 +56,9 @@ func (a *audience) write() {
 	a.running.Go(func() {
 		defer c.Close()
 		for ctx := a.t.Context(); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+			if a.idle.Load() {
+				continue
+			}
 			record := kgo.KeyStringRecord("k", strconv.FormatInt(a.written.Load(), 10))
 			done := make(chan error, 1)
 			c.Produce(ctx, record, func(_ *kgo.Record, err error) { done <- err })
@@ -77,6 +81,9 @@ func (a *audience) addReaders(n int, opts ...kgo.Opt) {
 		a.running.Go(func() {
 			defer c.Close()
 			for {
+				for a.paused.Load() && a.t.Context().Err() == nil {
+					time.Sleep(200 * time.Millisecond)
+				}
 				fetches := c.PollFetches(a.t.Context())
 				if a.t.Context().Err() != nil {
 					return
@@ -117,7 +124,7 @@ func (a *audience) addOwnReaders(n int) {
 // expect waits until the members have these numbers of readers, and that many readers have all records written so far.
 func (a *audience) expect(within time.Duration, want map[raft.NodeID]int32) {
 	a.t.Helper()
-	written, deadline := a.written.Load()+5, time.Now().Add(within+a.slack)
+	written, deadline := a.written.Load()+5, time.Now().Add(within)
 	for {
 		got, missing := map[raft.NodeID]int32{}, int32(0)
 		for _, m := range a.q.Members {
@@ -145,12 +152,6 @@ type spread = map[raft.NodeID]int32
 
 func TestReadersFollowThePool(t *testing.T) {
 	t.Run("franz-go", func(t *testing.T) { followThePool(t, func(a *audience) { a.addReaders(6) }) })
-	t.Run("blind franz-go", func(t *testing.T) {
-		followThePool(t, func(a *audience) {
-			a.slack = 40 * time.Second
-			a.addReaders(6, kgo.SoftwareNameAndVersion("kgo", "v1.21.3"))
-		})
-	})
 	t.Run("package client", func(t *testing.T) { followThePool(t, func(a *audience) { a.addOwnReaders(6) }) })
 }
 
@@ -242,26 +243,88 @@ func (u *unknownTargets) Log(_ kgo.LogLevel, _ string, pairs ...any) {
 }
 
 // franz-go 1.20.4 to 1.21.3 would never fetch again after such a redirect.
-func TestBlindReadersAreNeverSentToAnUnknownMember(t *testing.T) {
+func TestReadersThatMayStallAreNeverSentToAnUnknownMember(t *testing.T) {
 	for _, c := range []struct {
-		name, version string
-		blind         bool
-	}{{"kgo", "v1.21.3", true}, {"kgo", "unknown", true}, {"checkout", "v1.0.0", true}, {"kgo", "v1.22.3", false}} {
-		t.Run(c.name+" "+c.version, func(t *testing.T) {
+		version, rack string
+		readsAt       raft.NodeID
+		sentToUnknown bool
+	}{{"v1.21.3", "", 0, false}, {"v1.21.3", "b", 1000, false}, {"v1.21.4", "", 1000, true}} {
+		t.Run(c.version+" "+c.rack, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				q := memquorum.Start(t, memquorum.Options{Voters: 1})
 				a, unknown := newAudience(t, q), new(unknownTargets)
 				a.write()
-				a.addReaders(1, kgo.SoftwareNameAndVersion(c.name, c.version), kgo.WithLogger(unknown))
+				a.addReaders(1, kgo.SoftwareNameAndVersion("kgo", c.version), kgo.Rack(c.rack), kgo.WithLogger(unknown))
 				a.expect(5*time.Second, spread{0: 1})
-				q.Add(1000).Start()
-				a.expect(45*time.Second, spread{1000: 1})
-				if n := unknown.Load(); (n == 0) != c.blind {
-					t.Errorf("%d redirects to an unknown member, and blind is %t", n, c.blind)
+				observer := q.Add(1000)
+				observer.Properties = append(observer.Properties, "broker.rack=b")
+				observer.Start()
+				time.Sleep(45 * time.Second)
+				a.expect(5*time.Second, spread{c.readsAt: 1})
+				if n := unknown.Load(); (n > 0) != c.sentToUnknown {
+					t.Errorf("%d redirects to an unknown member, want any: %t", n, c.sentToUnknown)
 				}
 			})
 		})
 	}
+}
+
+// brokersAt returns the host of each broker in a member's Metadata response to a client with a software name.
+func brokersAt(t *testing.T, q *memquorum.Quorum, m *memquorum.Member, software string) map[raft.NodeID]string {
+	t.Helper()
+	c, err := kgo.NewClient(kgo.SeedBrokers(m.Address(config.Client)), kgo.Dialer(q.Net.Dial), kgo.SoftwareNameAndVersion(software, "1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	got, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c.SeedBrokers()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	hosts := map[raft.NodeID]string{}
+	for _, b := range got.Brokers {
+		hosts[raft.NodeID(b.NodeID)] = b.Host
+	}
+	return hosts
+}
+
+// The observer has no readers, and the second leader has never seen it.
+func TestNoMemberListsTheAddressOfAKilledObserver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: 2})
+		check := func(when string) {
+			t.Helper()
+			for _, m := range q.Members[:4] {
+				if host, listed := brokersAt(t, q, m, "librdkafka")[1001]; listed {
+					t.Errorf("%s, member %d lists the observer at %s", when, m.ID, host)
+				}
+				if hosts := brokersAt(t, q, m, "kgo"); hosts[1001] != hosts[q.Leader().ID] {
+					t.Errorf("%s, member %d gives franz-go %v, want a stand-in at the leader", when, m.ID, hosts)
+				}
+			}
+		}
+		time.Sleep(5 * time.Second)
+		q.Members[4].Kill()
+		time.Sleep(time.Second)
+		check("after a second")
+		time.Sleep(time.Minute)
+		leader := q.Leader()
+		leader.Stop()
+		leader.Start()
+		time.Sleep(5 * time.Second)
+		check("after a leader change")
+	})
+}
+
+func TestObserverThatHasNotReachedTheLeaderListsNoBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, memquorum.Options{Voters: 1, Observers: 1})
+		q.Members[1].Start()
+		time.Sleep(time.Second)
+		if hosts := brokersAt(t, q, q.Members[1], "apache-kafka-java"); len(hosts) > 0 {
+			t.Errorf("the observer lists %v, want no broker", hosts)
+		}
+	})
 }
 
 func TestFirstMetadataWithALeaderListsAllRunningVoters(t *testing.T) {
@@ -293,4 +356,38 @@ func TestFirstMetadataWithALeaderListsAllRunningVoters(t *testing.T) {
 			asking.Wait()
 		})
 	}
+}
+
+// librdkafka 2.4 to 2.6 would ignore the leader of that epoch, and neither read nor write until the next election.
+func TestMetadataWithoutALeaderHasAnEarlierEpochThanTheNextLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 3})
+		leader := q.Leader()
+		follower := q.Members[(leader.ID+1)%3]
+		c, err := kgo.NewClient(kgo.SeedBrokers(follower.Address(config.Client)), kgo.Dialer(q.Net.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		partition := func() kmsg.MetadataResponseTopicPartition {
+			got, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c.SeedBrokers()[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			return got.Topics[0].Partitions[0]
+		}
+		other := q.Members[(leader.ID+2)%3]
+		other.Kill()
+		leader.Stop() // the follower starts an election that it cannot win yet
+		time.Sleep(10 * time.Second)
+		without := partition()
+		if epoch := follower.Status().Epoch; without.Leader != -1 || without.LeaderEpoch >= epoch {
+			t.Errorf("the metadata has leader %d in epoch %d, want none before epoch %d", without.Leader, without.LeaderEpoch, epoch)
+		}
+		other.Start()
+		q.Await("a leader in the metadata", func() bool { return partition().Leader >= 0 })
+		if with, epoch := partition(), follower.Status().Epoch; with.LeaderEpoch != epoch {
+			t.Errorf("the metadata has leader %d in epoch %d, want epoch %d", with.Leader, with.LeaderEpoch, epoch)
+		}
+	})
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 
@@ -69,8 +68,9 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 	case err != nil:
 		return err
 	case decoded.Answer != nil:
-		conn.Software = cmp.Or(decoded.Software, conn.Software)
-		conn.SoftwareVersion = cmp.Or(decoded.SoftwareVersion, conn.SoftwareVersion)
+		if decoded.Software != "" {
+			conn.Software, conn.Redirectable = decoded.Software, !mayStall(decoded.Software, decoded.SoftwareVersion)
+		}
 		in.Reply(decoded.Answer)
 		if decoded.Key == wire.ApiVersions {
 			s.hurryPoll(conn)

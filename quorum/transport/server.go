@@ -109,8 +109,10 @@ type Conn struct {
 	TLS *tls.ConnectionState
 	// Session is per-connection state that belongs to Handle.
 	Session any
-	// Software and SoftwareVersion identify the client library. Like Session, they belong to Handle.
-	Software, SoftwareVersion string
+	// Software names the client library, and Redirectable says that it copes with any redirect. Like Session, they
+	// belong to Handle.
+	Software     string
+	Redirectable bool
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
 	// Limits.QueuedBytes.

@@ -174,7 +174,7 @@ type Member struct {
 	Listeners    []raft.Endpoint
 	Rack         string
 	BelowReserve bool
-	Silent       bool // a voter that has not fetched for a while: clients need not try it
+	Silent       bool // the member has stopped fetching: clients need not try it
 	// Address is the source IP address of the member's connection to the leader, with the port of its
 	// controller listener. The host is empty if unknown.
 	Address raft.Endpoint

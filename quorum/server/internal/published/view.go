@@ -171,8 +171,8 @@ func (v *View) Stalled() bool {
 	return v.Role != raft.Leader && (v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
 }
 
-// Nodes lists the members that have the given listener. For the CLIENT listener it omits voters that
-// have not fetched for a while, so that clients do not try them.
+// Nodes lists the members that have the given listener. For the CLIENT listener it omits members that
+// have stopped fetching, so that clients do not try them.
 func (v *View) Nodes(listener string) []wire.Node {
 	var all []wire.Node
 	for _, m := range v.Table.Members {

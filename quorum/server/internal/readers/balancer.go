@@ -1,7 +1,6 @@
 package readers
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -66,12 +65,9 @@ type Fetch struct {
 	Rack    string // the consumer's client.rack
 	Offset  int64
 	Movable bool // the response may name a preferred read replica
-	// Blind is set if the client may stall on a redirect to a member that is missing from its cached metadata.
-	Blind bool
-	// RefreshTime is how long a blind client may need to refresh its metadata. It is 0 if the client does so
-	// before its next Fetch.
-	RefreshTime time.Duration
-	Reaches     func(raft.NodeID) bool // whether the client has an address for a member
+	// MayStall is set if the client may stop fetching after a redirect to a member that its cached metadata lacks.
+	MayStall bool
+	Reaches  func(raft.NodeID) bool // whether the client has an address for a member
 }
 
 // Action is what to do with a Fetch.
@@ -81,7 +77,7 @@ type Action uint8
 const (
 	Serve    Action = iota
 	Redirect        // send the client to the member Decision.To
-	Refresh         // make the client refresh its metadata; it is redirected after Fetch.RefreshTime
+	Refresh         // make the client refresh its metadata, so that it can be redirected later
 	Refuse          // this member is full, and the reader cannot go elsewhere
 )
 
@@ -120,9 +116,6 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r.hold, r.nextCheck = 0, now
 	}
 	r.lastFetch, r.offset = now, f.Offset
-	if b.isFull(r) {
-		f.RefreshTime = min(f.RefreshTime, refreshTimeWhenFull)
-	}
 	if f.Movable {
 		d.To = b.target(now, r, f)
 	}
@@ -171,7 +164,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	if !ok {
 		return raft.None
 	}
-	ownRank := b.rank(here, f.Rack)
+	ownRank := b.rank(here, f)
 	switch {
 	case mustLeave, leads && best.rank < ownRank:
 		return best.id
@@ -213,7 +206,7 @@ func (c choice) isDueFrom(readers int) bool {
 
 func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok bool) {
 	for _, m := range b.pool.members {
-		readers, rank := m.readers(now), b.rank(m.Member, f.Rack)
+		readers, rank := m.readers(now), b.rank(m.Member, f)
 		if m.ID == b.self || readers >= m.Capacity || rank == never || ok && rank > best.rank || !f.Reaches(m.ID) {
 			continue
 		}
@@ -233,20 +226,22 @@ func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok b
 
 const never = 100 // the rank of a member that gets no readers
 
-// rank returns how suitable member m is for a reader in the given rack; lower is better. Other things
-// being equal, the leader ranks before the other voters, which learn of each commit later.
-func (b *Balancer) rank(m Member, rack string) int {
+// rank returns how suitable member m is for a reader; lower is better. Other things being equal, the leader
+// ranks before the other voters, which learn of each commit later. For a client that may stall, it also ranks
+// before the observers outside the client's rack.
+func (b *Balancer) rank(m Member, f Fetch) int {
 	observer := !m.Voter
-	near := rack != "" && m.Rack == rack
+	safeObserver := observer && !f.MayStall
+	near := f.Rack != "" && m.Rack == f.Rack
 	leader := m.ID == b.pool.leader
 	var preferred []bool
 	switch b.mode {
 	case config.ReadAuto:
-		preferred = []bool{observer && near, observer, near && leader, near, leader, true}
+		preferred = []bool{observer && near, safeObserver, near && leader, near, leader, observer, true}
 	case config.ReadRack:
 		preferred = []bool{near && leader, near, leader, true}
 	case config.ReadObservers:
-		preferred = []bool{observer, leader, true}
+		preferred = []bool{safeObserver, leader, observer, true}
 	case config.ReadLeader:
 		preferred = []bool{leader}
 	}
@@ -275,7 +270,6 @@ func (b *Balancer) Expire(now raft.Instant) {
 			b.setServed(r, false)
 		}
 	}
-	maps.DeleteFunc(b.pool.departed, func(_ raft.NodeID, at raft.Instant) bool { return now > at.Add(departedFor) })
 }
 
 // Load returns the number of readers and the limit.

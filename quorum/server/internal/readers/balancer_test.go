@@ -24,8 +24,9 @@ type world struct {
 }
 
 type consumer struct {
-	rack string
-	at   raft.NodeID
+	rack     string
+	mayStall bool
+	at       raft.NodeID
 }
 
 // newWorld has voters 0, 1 and 2 in the racks a, b and c.
@@ -62,7 +63,7 @@ func (w *world) run(d time.Duration) map[raft.NodeID]int {
 	for end := w.now.Add(d); w.now < end; {
 		for _, b := range w.balancers {
 			b.Expire(w.now)
-			b.SetPool(w.now, 1, leader, w.members)
+			b.SetPool(w.now, leader, w.members)
 		}
 		for i, m := range w.members {
 			w.members[i].Readers, _ = w.balancers[m.ID].Load()
@@ -70,7 +71,7 @@ func (w *world) run(d time.Duration) map[raft.NodeID]int {
 		for range 2 {
 			w.now = w.now.Add(time.Second / 2)
 			for _, c := range w.readers {
-				switch d := w.balancers[c.at].Route(w.now, Fetch{Conn: c, Rack: c.rack, Movable: true, Reaches: everywhere}); d.Action {
+				switch d := w.balancers[c.at].Route(w.now, Fetch{Conn: c, Rack: c.rack, MayStall: c.mayStall, Movable: true, Reaches: everywhere}); d.Action {
 				case Redirect:
 					c.at = d.To
 					w.redirects++
@@ -160,13 +161,6 @@ func TestMemberOutsideThePoolSendsItsReadersAway(t *testing.T) {
 	if diff := cmp.Diff(map[raft.NodeID]int{1000: 12}, w.run(time.Second)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	b := w.balancers[leader]
-	if diff := cmp.Diff([]raft.NodeID{1001}, b.Departed()); diff != "" {
-		t.Errorf("departed (-want +got):\n%s", diff)
-	}
-	if b.Expire(w.now.Add(departedFor + time.Second)); len(b.Departed()) > 0 {
-		t.Errorf("%v are remembered forever", b.Departed())
-	}
 }
 
 func TestReadersOverflowAndAreRefusedLast(t *testing.T) {
@@ -199,16 +193,44 @@ func TestClientThatIgnoresRedirectsIsServed(t *testing.T) {
 	}
 }
 
-func TestBlindClientRefreshesItsMetadataOnlyForANewMember(t *testing.T) {
+func TestClientsThatMayStallLeaveTheLeaderOnlyForTheirRackOrWhenItIsFull(t *testing.T) {
+	type counts = map[raft.NodeID]int
+	for _, c := range []struct {
+		name     string
+		mode     config.ReadReplicas
+		rack     string
+		capacity int
+		want     counts
+	}{
+		{"no rack", config.ReadAuto, "", 100, counts{leader: 12}},
+		{"observers mode", config.ReadObservers, "b", 100, counts{leader: 12}},
+		{"a rack without members", config.ReadAuto, "d", 100, counts{leader: 12}},
+		{"an observer in the rack", config.ReadAuto, "b", 100, counts{1000: 12}},
+		{"a voter in the rack", config.ReadAuto, "c", 100, counts{2: 12}},
+		{"the leader is full", config.ReadAuto, "", 5, counts{leader: 5, 1000: 7}},
+		{"the leader is full in observers mode", config.ReadObservers, "", 5, counts{leader: 5, 1000: 7}},
+	} {
+		w := newWorld(c.mode, c.capacity)
+		w.addObservers(100, "b")
+		for range 12 {
+			w.readers = append(w.readers, &consumer{rack: c.rack, mayStall: true})
+		}
+		if diff := cmp.Diff(c.want, w.run(time.Minute)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", c.name, diff)
+		}
+	}
+}
+
+func TestClientThatMayStallRefreshesItsMetadataOnlyForANewMember(t *testing.T) {
 	w := newWorld(config.ReadAuto, 100)
-	w.addObservers(100, "")
+	w.addObservers(100, "b")
 	w.run(listedAfter)
 	route := func(conn int) Action {
-		return w.balancers[leader].Route(w.now, Fetch{Conn: conn, Movable: true, Blind: true, Reaches: everywhere}).Action
+		return w.balancers[leader].Route(w.now, Fetch{Conn: conn, Rack: "b", Movable: true, MayStall: true, Reaches: everywhere}).Action
 	}
-	got := []Action{route(1), route(1)}
+	first := route(1)
 	w.run(newFor)
-	if diff := cmp.Diff([]Action{Refresh, Redirect, Redirect}, append(got, route(2))); diff != "" {
+	if diff := cmp.Diff([]Action{Refresh, Redirect}, []Action{first, route(2)}); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
@@ -227,11 +249,11 @@ func TestIdleAndClosedConnectionsAreNoReaders(t *testing.T) {
 	}
 }
 
-// blindReader fetches twice a second at a member, and returns when it was first told to refresh and to move.
-func (w *world) blindReader(at raft.NodeID) (refreshed, redirected time.Duration, to raft.NodeID) {
+// stallingReader fetches twice a second at a member, from rack d. It returns when it was first told to refresh and to move.
+func (w *world) stallingReader(at raft.NodeID) (refreshed, redirected time.Duration, to raft.NodeID) {
 	refreshed = -1
 	for d := time.Duration(0); d < time.Minute; d += time.Second / 2 {
-		f := Fetch{Conn: "blind", Movable: true, Blind: true, RefreshTime: 30 * time.Second, Reaches: everywhere}
+		f := Fetch{Conn: 1, Rack: "d", Movable: true, MayStall: true, Reaches: everywhere}
 		switch decision := w.balancers[at].Route(w.now.Add(d), f); {
 		case decision.Action == Redirect:
 			return refreshed, d, decision.To
@@ -242,7 +264,7 @@ func (w *world) blindReader(at raft.NodeID) (refreshed, redirected time.Duration
 	return refreshed, -1, raft.None
 }
 
-func TestBlindClientGetsTimeToRefreshUnlessItWouldStarve(t *testing.T) {
+func TestClientThatMayStallGetsTimeToRefreshUnlessItWouldStarve(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		prepare  func(*world)
@@ -254,10 +276,10 @@ func TestBlindClientGetsTimeToRefreshUnlessItWouldStarve(t *testing.T) {
 		{"its member has left the pool", func(w *world) { w.members = w.members[:4] }, 1001, leader, 0, time.Second},
 	} {
 		w := newWorld(config.ReadAuto, 100)
-		w.addObservers(100, "", "")
+		w.addObservers(100, "d", "d")
 		c.prepare(w)
 		w.run(listedAfter)
-		if refreshed, redirected, to := w.blindReader(c.at); refreshed != 0 || redirected < c.from || redirected > c.by || to != c.to {
+		if refreshed, redirected, to := w.stallingReader(c.at); refreshed != 0 || redirected < c.from || redirected > c.by || to != c.to {
 			t.Errorf("%s: refreshed after %v, and sent to %d after %v; want %d after %v to %v", c.name, refreshed, to, redirected, c.to, c.from, c.by)
 		}
 	}

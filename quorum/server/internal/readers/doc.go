@@ -9,7 +9,7 @@
 //   - A member with more than its share moves readers to one with less, which fills new observers.
 //   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
-//   - A client that may stall on a redirect to a new member first refreshes its metadata (see blind.go).
+//   - A client that may stall on a redirect stays at the leader, unless it is full or outside the client's rack (see refresh.go).
 //
 // The package does no I/O and reads no clock. See docs/adr/0025-every-member-places-readers-from-a-shared-pool.md for the alternatives.
 //

@@ -1,7 +1,6 @@
 package readers
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -16,19 +15,12 @@ type Member struct {
 	Readers, Capacity int
 }
 
-const (
-	// reportDelay is the longest time until a redirected reader shows in its new member's count.
-	reportDelay = 3 * time.Second
-	// departedFor is how long Departed lists a member that has left the pool. It exceeds the 30 minutes
-	// for which franz-go keeps a preferred read replica.
-	departedFor = 35 * time.Minute
-)
+// reportDelay is the longest time until a redirected reader shows in its new member's count.
+const reportDelay = 3 * time.Second
 
 type pool struct {
-	epoch    raft.Epoch
-	leader   raft.NodeID
-	members  []entry
-	departed map[raft.NodeID]raft.Instant // when each member that still had readers left the pool
+	leader  raft.NodeID
+	members []entry
 }
 
 // entry is a member of the pool. Its field sent counts the readers that were redirected to the member
@@ -68,15 +60,11 @@ func (p *pool) addSent(now raft.Instant, id raft.NodeID) {
 
 // SetPool replaces the pool. Call it with no members when the epoch changes, so that no reader is
 // moved because of an outdated pool.
-func (b *Balancer) SetPool(now raft.Instant, epoch raft.Epoch, leader raft.NodeID, members []Member) {
+func (b *Balancer) SetPool(now raft.Instant, leader raft.NodeID, members []Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	old := b.pool
-	// Forget the old pool in a new epoch, because all clients then go back to the leader.
-	if old.epoch != epoch || old.departed == nil {
-		old = pool{departed: map[raft.NodeID]raft.Instant{}}
-	}
-	b.pool = pool{epoch: epoch, leader: leader, departed: old.departed}
+	b.pool = pool{leader: leader}
 	for _, m := range members {
 		e := entry{since: now}
 		if i := old.index(m.ID); i >= 0 {
@@ -87,18 +75,5 @@ func (b *Balancer) SetPool(now raft.Instant, epoch raft.Epoch, leader raft.NodeI
 		}
 		e.Member = m
 		b.pool.members = append(b.pool.members, e)
-		delete(b.pool.departed, m.ID)
 	}
-	for _, e := range old.members {
-		if e.readers(now) > 0 && b.pool.index(e.ID) < 0 {
-			b.pool.departed[e.ID] = now
-		}
-	}
-}
-
-// Departed returns the members that left the pool in this epoch while they had readers.
-func (b *Balancer) Departed() []raft.NodeID {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Sorted(maps.Keys(b.pool.departed))
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// A blind client may only be redirected to a member that is in its cached metadata. The balancer cannot see that cache:
-// the client refreshes it on another connection, and from any member. So it provokes a refresh, and waits.
+// A client that may stall leaves the leader only for a member in its rack, or because the leader is full. The member must
+// then be in its cached metadata. The balancer cannot see that cache: the client refreshes it on another connection, and
+// from any member. So the balancer provokes a refresh, and waits.
 
 const (
 	// listedAfter is how long it takes until a new member appears in the Metadata responses of all members.
@@ -15,7 +16,10 @@ const (
 	// newFor is how long after joining the pool a member may be missing from a client's cached metadata.
 	// franz-go can be configured to cache it for an hour.
 	newFor = 65 * time.Minute
-	// refreshTimeWhenFull limits Fetch.RefreshTime for a reader that gets no records while it waits.
+	// refreshTime is how long franz-go may need to refresh its metadata while it continues to fetch. It covers its
+	// default timeouts at two silent members.
+	refreshTime = 30 * time.Second
+	// refreshTimeWhenFull replaces refreshTime for a reader that gets no records while it waits.
 	refreshTimeWhenFull = 2 * time.Second
 )
 
@@ -30,11 +34,15 @@ const (
 
 // knowledge returns what the client of r knows about a member of the pool.
 func (b *Balancer) knowledge(now raft.Instant, r *reader, f Fetch, id raft.NodeID) knowledge {
-	if !f.Blind || id == b.pool.leader {
+	if !f.MayStall || id == b.pool.leader {
 		return known
 	}
 	since := b.pool.members[b.pool.index(id)].since
 	listed := since.Add(listedAfter)
+	wait := refreshTime
+	if b.isFull(r) {
+		wait = refreshTimeWhenFull
+	}
 	switch {
 	case now >= since.Add(newFor):
 		return known
@@ -42,7 +50,7 @@ func (b *Balancer) knowledge(now raft.Instant, r *reader, f Fetch, id raft.NodeI
 		return pending
 	case r.lastRefresh < listed:
 		return unknown
-	case now < r.lastRefresh.Add(f.RefreshTime):
+	case now < r.lastRefresh.Add(wait):
 		return pending
 	}
 	return known
