@@ -291,9 +291,10 @@ flux: ## Apply and wait for quorums with Flux's own library
 interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
 	@hack/interop/run
 
+CHURN ?= 20
 .PHONY: interop-versions
-interop-versions: ## Run old and new versions of four clients while observers come and go (five minutes, after building them)
-	@hack/interop/run -run '^TestVersions' -versions
+interop-versions: ## Run old and new client versions while members come and go, with CHURN=20 seeds starting at FROM=1 (ten minutes)
+	@hack/interop/run -run '^TestVersions' -timeout=0 -versions -seeds=$(CHURN) $(if $(FROM),-from=$(FROM))
 
 CLIENTS ?= .
 .PHONY: interop-silence

@@ -17,7 +17,9 @@ import (
 // "member GROUP" prints "record OFFSET" for each record, commits it, and after SIGTERM prints "closed
 // MS". dev.login makes them authenticate. Two scenarios never end: "write" appends every 200 ms and
 // prints each outcome, and "read" prints "record OFFSET" for new records. CLIENT_SETTINGS holds
-// NAME=VALUE pairs that replace the library's defaults.
+// NAME=VALUE pairs that replace the library's defaults. A reader stops polling while the file CLIENT_PAUSE
+// exists. CLIENT_RACK sets the rack of franz-go, kafkajs and aiokafka. CLIENT_ACQUAINTED makes franz-go
+// connect to every member.
 func clients(t *testing.T) map[string]program {
 	t.Helper()
 	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}}

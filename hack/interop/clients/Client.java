@@ -1,3 +1,4 @@
+import java.io.File;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -62,11 +63,15 @@ public class Client {
         }
     }
 
-    static void read(Properties p) {
+    static void read(Properties p) throws InterruptedException {
+        var pause = new File(System.getenv().getOrDefault("CLIENT_PAUSE", ""));
         var consumer = new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         consumer.assign(List.of(new TopicPartition(topic, 0)));
         while (true) {
-            for (var r : consumer.poll(Duration.ofSeconds(1))) System.out.println("record " + r.offset());
+            for (var r : consumer.poll(Duration.ofSeconds(1))) {
+                System.out.println("record " + r.offset());
+                while (pause.isFile()) Thread.sleep(100);
+            }
         }
     }
 

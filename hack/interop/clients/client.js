@@ -1,5 +1,5 @@
 // Plays a scenario with kafkajs: client.js SERVERS TOPIC SCENARIO [GROUP]. See clients_test.go.
-const { readFileSync } = require('fs')
+const { existsSync, readFileSync } = require('fs')
 const { Kafka, logLevel } = require('kafkajs')
 
 const [, , servers, topic, scenario, groupId] = process.argv
@@ -68,10 +68,16 @@ async function member() {
 }
 
 async function read() {
-  const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, ...settings })
+  const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, rackId: process.env.CLIENT_RACK, ...settings })
   await consumer.connect()
   await consumer.subscribe({ topic })
-  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => console.log('record', message.offset) })
+  await consumer.run({
+    autoCommit: false,
+    eachMessage: async ({ message }) => {
+      console.log('record', message.offset)
+      while (existsSync(process.env.CLIENT_PAUSE ?? '')) await pause(100)
+    }
+  })
 }
 
 if (scenario === 'member') member()

@@ -122,6 +122,16 @@ async def aiokafka():
         await asyncio.sleep(0.2)
 
 
+def paused() -> bool:
+    return os.path.exists(os.getenv("CLIENT_PAUSE", ""))
+
+
+def received(offset: int) -> None:
+    say("record", offset)
+    while paused():
+        time.sleep(0.1)
+
+
 def librdkafka_reader() -> None:
     from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 
@@ -129,22 +139,24 @@ def librdkafka_reader() -> None:
     c.assign([TopicPartition(topic, 0, OFFSET_END)])
     while True:
         if (m := c.poll(1)) is not None and not m.error():
-            say("record", m.offset())
+            received(m.offset())
 
 
 def kafka_python_reader() -> None:
     from kafka import KafkaConsumer
 
     for m in KafkaConsumer(topic, **pure):
-        say("record", m.offset)
+        received(m.offset)
 
 
 async def aiokafka_reader() -> None:
     from aiokafka import AIOKafkaConsumer
 
-    async with AIOKafkaConsumer(topic, **pure) as c:
+    async with AIOKafkaConsumer(topic, **pure, client_rack=os.getenv("CLIENT_RACK")) as c:
         async for m in c:
             say("record", m.offset)
+            while paused():
+                await asyncio.sleep(0.1)
 
 
 def librdkafka_member():

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
@@ -47,9 +48,22 @@ func franzProducer() func([]byte) error {
 }
 
 func franzReader() {
-	client := franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+	client := franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.Rack(os.Getenv("CLIENT_RACK")))
+	if os.Getenv("CLIENT_ACQUAINTED") != "" {
+		go meetMembers(client)
+	}
 	for {
-		client.PollFetches(context.Background()).EachRecord(func(r *kgo.Record) { fmt.Println("record", r.Offset) })
+		client.PollFetches(context.Background()).EachRecord(func(r *kgo.Record) { received(r.Offset) })
+	}
+}
+
+// meetMembers connects to every known member, as hours of metadata refreshes do. Before 1.21, franz-go sends no
+// software name on later connections to a member.
+func meetMembers(client *kgo.Client) {
+	for ; ; time.Sleep(2 * time.Second) {
+		for _, member := range client.DiscoveredBrokers() {
+			_, _ = member.Request(context.Background(), kmsg.NewPtrApiVersionsRequest()) // the member may be down
+		}
 	}
 }
 

@@ -87,6 +87,17 @@ func produce(appendOne func(value []byte) error) {
 	fmt.Println(strings.Join(slices.Compact(outcomes), " "))
 }
 
+// received prints a record's offset. While the file CLIENT_PAUSE exists, it then blocks like a slow application.
+func received(offset int64) {
+	fmt.Println("record", offset)
+	for {
+		if _, err := os.Stat(os.Getenv("CLIENT_PAUSE")); err != nil {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 // settings returns the NAME=VALUE pairs in CLIENT_SETTINGS.
 func settings() map[string]string {
 	all := map[string]string{}

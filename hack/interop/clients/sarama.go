@@ -59,7 +59,7 @@ func saramaProducer() func([]byte) error {
 func saramaReader() {
 	consumer := must(sarama.NewConsumer(servers, saramaConfig()))
 	for m := range must(consumer.ConsumePartition(topic, 0, sarama.OffsetNewest)).Messages() {
-		fmt.Println("record", m.Offset)
+		received(m.Offset)
 	}
 }
 
