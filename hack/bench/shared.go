@@ -300,7 +300,12 @@ func (p watchPoint) measure(ctx context.Context, c *cluster, leader *member, f f
 	defer l.stop()
 	var counted traffic
 	var perSecond float64
-	got, err := besideFollowers(ctx, l, p.readers, c.system.(sharedSystem).watchPrefixes(c, leader, p.prefixes, &counted), 2*c.options.duration, func() {
+	watch := c.system.(sharedSystem).watchPrefixes(c, leader, p.prefixes, &counted)
+	staggered := func(ctx context.Context, i int, got func(int, []byte)) error {
+		pause(ctx, time.Duration(i)*time.Millisecond) // the default of max.connection.creation.rate
+		return watch(ctx, i, got)
+	}
+	got, err := besideFollowers(ctx, l, p.readers, staggered, 2*c.options.duration, func() {
 		if p.prefixes > 1 {
 			began, before := now(), counted.requests.Load()
 			pause(ctx, 2*time.Second)
