@@ -108,10 +108,10 @@ func (b *backup) foundEarlier() bool {
 func earlierBackup(s *scope) string {
 	history := s.backup.state.EarlierHistory
 	return fmt.Sprintf("the location holds an earlier backup with this name, history %s, and this quorum was not restored from it. "+
-		"If this quorum has no records yet, %s. "+
-		"Otherwise clone the history into another MetadataQuorum, with restore.from and restore.history. "+
+		"To discard this quorum's records and restore that history, %s. "+
+		"To keep them, clone the history into another MetadataQuorum, with restore.from and restore.history. "+
 		"Once you no longer need it: kubectl exec -n %s %s -- /quorum backup delete %s --history=%s",
-		history, plan.HowToRestore(s.obs), s.mq.Namespace, s.backup.live.Name,
+		history, plan.HowToRestoreHistory(s.obs, history), s.mq.Namespace, s.backup.live.Name,
 		strings.Join(resources.LocationArgs(&s.mq.Spec.Backup.BackupLocation), " "), history)
 }
 

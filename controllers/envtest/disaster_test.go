@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -23,6 +25,7 @@ import (
 // Each spec follows the advice of the conditions, and checks that no record is lost.
 var _ = Describe("After a disaster", Label("backup"), long, func() {
 	const setLatest = "set spec.restore to {}"
+	const setHistory = `kubectl delete mq .*, set spec.restore.history to (\S+) and spec.restore.validUntil`
 	var manifest *quorumBuilder
 	var mq *v1alpha1.MetadataQuorum
 	var store string // the directory behind the backup's PVC
@@ -51,7 +54,7 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 	It("a quorum that started empty by accident gets its data back", func(ctx SpecContext) {
 		applyAgain(ctx)
 		message := backedUp(expectBackedUp(ctx, mq, status.BackupAmbiguous)).Message
-		Expect(message).To(ContainSubstring(setLatest))
+		Expect(message).To(MatchRegexp(setHistory))
 		eventuallyEvents(ctx, mq, "EarlierBackupFound").Should(ConsistOf(message))
 
 		By("running the command that shows what the earlier history holds")
@@ -70,6 +73,38 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		expectCurrent(ctx, mq)
 		Expect(readAll(ctx, mq, "old")).To(ContainElement("old"))
 		expectBackedUp(ctx, mq, status.BackupCurrent)
+	}, SpecTimeout(4*time.Minute))
+
+	It("a quorum that started empty, and that apply --watch has filled, gets its data back", func(ctx SpecContext) {
+		dir := GinkgoT().TempDir()
+		Expect(os.WriteFile(filepath.Join(dir, "route"), []byte("from Git"), 0o600)).To(Succeed())
+		deleteEverything(ctx, mq)
+		watching, stop := context.WithCancel(ctx)
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		defer stop()
+		bootstrap := "--bootstrap-server=q-bootstrap." + mq.Namespace + ".svc:9092"
+		writer.Go(func() {
+			cli.Run(watching, cli.Env{
+				Args:   []string{"apply", dir, "--prefix=routes/", "--watch", bootstrap},
+				Stdout: GinkgoWriter, Stderr: GinkgoWriter, FS: vfs.OS, Dial: runner.Dial, LookupEnv: func(string) (string, bool) { return "", false },
+			})
+		})
+		mq = manifest.create(ctx)
+		expectCurrent(ctx, mq)
+		Expect(readAll(ctx, mq, "from Git")).To(HaveLen(1))
+		filled := time.Now()
+		live := awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(backedUp(live).Reason).To(Equal(status.BackupAmbiguous))
+			g.Expect(time.Since(filled)).To(BeNumerically(">", 5*manifest.Spec.Backup.Interval.Duration), "the backup has the route")
+		})
+		advice := regexp.MustCompile(setHistory).FindStringSubmatch(backedUp(live).Message)
+		Expect(advice).To(HaveLen(2), backedUp(live).Message)
+
+		manifest.Spec.Restore = &v1alpha1.RestoreSpec{History: &advice[1], ValidUntil: new(metav1.NewTime(time.Now().Add(time.Hour)))}
+		applyAgain(ctx)
+		expectCurrent(ctx, mq)
+		Expect(readAll(ctx, mq, "old")).To(ContainElement("old"))
 	}, SpecTimeout(4*time.Minute))
 
 	It("a quorum that has moved to another location is restored from there, and reuses no offset", func(ctx SpecContext) {

@@ -40,6 +40,12 @@ func HowToRestore(o Observation) string {
 	return fmt.Sprintf("run %s, %s in the manifest, and apply it again", o.deleteCommands(), setLatest)
 }
 
+// HowToRestoreHistory is HowToRestore for a history that a restore would not choose by itself.
+func HowToRestoreHistory(o Observation, history string) string {
+	return fmt.Sprintf("run %s, set spec.restore.history to %s and spec.restore.validUntil to a time soon in the manifest, and apply it again",
+		o.deleteCommands(), history)
+}
+
 func (r *Restore) expired(now time.Time) bool {
 	return !r.ValidUntil.IsZero() && now.After(r.ValidUntil)
 }
