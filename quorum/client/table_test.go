@@ -269,6 +269,42 @@ func TestTxnGuardsTheKeysThatItOnlyReads(t *testing.T) {
 	})
 }
 
+func TestGuardIsTheOnlyCondition(t *testing.T) {
+	for change, wantRuns := range map[string]int{"read=2": 1, "written=2": 1, "marker": 2} {
+		withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+			table, other := openTable(t, q, q.Net.Dial, ""), openTable(t, q, q.Net.Dial, "")
+			runs := 0
+			_, err := table.Txn(t.Context(), func(tx *client.Tx) error {
+				if runs++; runs == 1 {
+					write(t, other, change)
+				}
+				tx.Get("read")
+				tx.Put("written", []byte("1"))
+				tx.Guard("marker")
+				return nil
+			})
+			if err != nil || runs != wantRuns {
+				t.Errorf("beside %q: %d runs, want %d: %v", change, runs, wantRuns, err)
+			}
+		})
+	}
+}
+
+func TestATransactionThatKeepsBeingRejectedSaysSo(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		table, other := openTable(t, q, q.Net.Dial, ""), openTable(t, q, q.Net.Dial, "")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := table.Update(ctx, "k", func([]byte, bool) ([]byte, error) {
+			write(t, other, "k=other")
+			return nil, nil
+		})
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "the transaction was rejected") {
+			t.Errorf("got %v, want a timeout that names the rejections", err)
+		}
+	})
+}
+
 func TestSyncIsLinearizableThroughAnObserver(t *testing.T) {
 	o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"client.read.replicas=observers"}}
 	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
