@@ -56,8 +56,10 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "shop at ", r.Host) }))
 	defer shop.Close()
 	checkout, files, web := t.TempDir(), t.TempDir(), newAddress()+":8000"
-	sidecar := cli.start(t, "sync", "sync", "routes/", files)
-	sidecar.Says(t, "Updated the files")
+	health := newAddress() + ":8081"
+	follow := []string{"sync", "routes/", files, "--require=routes.yaml", "--health", health}
+	sidecar := cli.start(t, "sync", follow...)
+	sidecar.Says(t, "The prefix has no keys")
 	traefik := program{os.Getenv("TRAEFIK"), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false"}
 	for _, arg := range regexp.MustCompile(`(?m)^ +- (--\S+)`).FindAllStringSubmatch(deployment, -1) {
 		traefik = append(traefik, strings.NewReplacer(":8000", web, "/files", files).Replace(arg[1]))
@@ -92,7 +94,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 		host = fmt.Sprintf("shop-%d.example.com", i)
 		edit := strings.NewReplacer("shop.example.com", host, "http://shop:8080", shop.URL)
 		putFile(t, filepath.Join(checkout, "routes.yaml"), edit.Replace(readFile(t, example+"writer/routes/routes.yaml")))
-		cli.output(t, "apply", checkout, "--prefix", "routes/", "--prune", "--timeout", "50s")
+		cli.output(t, "apply", checkout, "--prefix", "routes/", "--prune", "--wait", health, "--timeout", "50s")
 		routed(host)
 	}
 
@@ -100,7 +102,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 		m.process.Kill()
 	}
 	sidecar.Kill()
-	cli.start(t, "sync", "sync", "routes/", files).Says(t, "Cannot load the keys")
+	cli.start(t, "sync", follow...).Says(t, "Cannot load the keys")
 	routed(host)
 	t.Logf("interop: Traefik served %d route changes across a handoff and a killed leader, and routes without a quorum", changes)
 }
@@ -118,21 +120,16 @@ func TestFlagdFollowsGit(t *testing.T) {
 		git.output(t, "add", ".")
 		git.output(t, "commit", "-m", "Change a flag")
 	}
-	apply := func() {
-		quorum().output(t, "apply", checkout, "--prefix", "flags/", "--prune", "--bootstrap", d.bootstrap)
-	}
 	flags := readFile(t, "../../docs/examples/flagd/flags.json")
 	git.output(t, "init")
 	commit(flags)
-	apply()
-	quorum().start(t, "sync", "sync", "flags/", files, "--bootstrap", d.bootstrap).Says(t, "Updated the files")
+	quorum().start(t, "apply", "apply", checkout, "--prefix", "flags/", "--watch", "--bootstrap", d.bootstrap)
+	quorum().start(t, "sync", "sync", "flags/", files, "--require=flags.json", "--bootstrap", d.bootstrap).Says(t, "Updated the files")
 	provider := program{"node"}.start(t, "provider", "clients/flagd.js", filepath.Join(files, "flags.json"))
 	provider.Says(t, "value 1: false")
 	commit(strings.Replace(flags, `"defaultVariant": "off"`, `"defaultVariant": "on"`, 1))
-	apply()
 	provider.Says(t, "value 2: true")
 	git.output(t, "revert", "--no-edit", "HEAD")
-	apply()
 	provider.Says(t, "value 3: false")
 }
 

@@ -17,7 +17,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
       - name: git-sync
-        image: registry.k8s.io/git-sync/git-sync:v4.4.2
+        image: registry.k8s.io/git-sync/git-sync:v4.7.1
         args: ["--repo=https://git.example.com/edge/routes.git", --ref=main, --root=/git, --link=current, --period=5s, --max-failures=-1]
         volumeMounts: [{name: git, mountPath: /git}]
         securityContext: {runAsUser: 65533, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
