@@ -6,7 +6,8 @@
 // nothing.
 //
 // Reading order: batch.go (headers and iteration), records.go (the records in a batch), compress.go,
-// control.go, groups.go, build.go, produce.go (what a client may append).
+// control.go, groups.go, build.go, produce.go (what a client may append), portable*.go (what all clients
+// can read).
 //
 // Do not rely on this package: it may change with any release.
 package record

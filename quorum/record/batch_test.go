@@ -206,9 +206,9 @@ func TestCheckProduce(t *testing.T) {
 		{"log append time", damaged(keyed, 21, 0, 0x08), record.Keyed, raft.InvalidRecord, "attributes 0x8"},
 		{"codec 5", damaged(keyed, 21, 0, 5), record.Keyed, record.UnsupportedCodec, "codec 5"},
 		{"gap in offsets", damaged(keyed, 23, 0, 0, 0, 3), record.Keyed, raft.InvalidRecord, "last offset delta 3"},
-		{"fewer records", damaged(damaged(keyed, 23, 0, 0, 0, 1), 57, 0, 0, 0, 2), record.Keyed, raft.CorruptMessage, "after the last"},
+		{"fewer records", damaged(damaged(keyed, 23, 0, 0, 0, 1), 57, 0, 0, 0, 2), record.Keyed, raft.InvalidRecord, "after the last"},
 		{"sequence missing", damaged(idempotent, 53, 0xff, 0xff, 0xff, 0xff), record.Keyed, raft.InvalidRecord, "sequence -1"},
-		{"garbage packed", damaged(build(t, 0, 0, record.Zstd, 30), 70, 1, 2, 3, 4), record.Keyed, raft.CorruptMessage, "zstd"},
+		{"garbage packed", damaged(build(t, 0, 0, record.Zstd, 30), 70, 1, 2, 3, 4), record.Keyed, raft.InvalidRecord, "zstd"},
 	} {
 		_, err := record.CheckProduce(tt.p, tt.mode)
 		var r *record.Rejection

@@ -53,7 +53,6 @@ const xerialHeader = 16
 var (
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
 	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
-	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	zstdReader  = sync.OnceValue(func() *zstd.Decoder {
 		// Without a stream the decoder starts no goroutine. DecodeAll is safe for concurrent use.
 		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(zstdMemory), zstd.WithDecoderLowmem(true))
@@ -87,19 +86,27 @@ func decode(c Codec, src []byte, limit int) ([]byte, error) {
 	case Snappy:
 		out, err = decodeSnappy(src, limit)
 	case LZ4:
-		r := lz4Readers.Get().(*lz4.Reader)
-		defer lz4Readers.Put(r)
-		r.Reset(bytes.NewReader(src))
+		// Never reuse a reader. It keeps the output of linked blocks, and the next batch could copy from that.
+		r := lz4.NewReader(bytes.NewReader(src))
+		defer r.Reset(nil) // returns its buffers to the library's pools
 		out, err = readLimited(r, len(src), limit)
 	case Zstd:
 		out, err = decodeZstd(src, limit)
 	default:
 		return nil, fmt.Errorf("%w: %s", ErrUnknown, c)
 	}
-	if err != nil && !errors.Is(err, ErrTooLarge) {
-		return nil, corrupt("%s records: %v", c, err)
+	if err != nil {
+		return nil, decodeError(c, err)
 	}
-	return out, err
+	return out, nil
+}
+
+// decodeError classifies a decoder's error as ErrTooLarge or ErrCorrupt.
+func decodeError(c Codec, err error) error {
+	if errors.Is(err, ErrTooLarge) {
+		return err
+	}
+	return corrupt("%s records: %v", c, err)
 }
 
 // readLimited reads r to its end. The buffer grows with the actual data, not with a size that a header
@@ -163,7 +170,10 @@ func appendSnappy(out, block []byte, limit int) ([]byte, error) {
 
 func decodeZstd(src []byte, limit int) ([]byte, error) {
 	out, err := zstdReader().DecodeAll(src, nil)
-	if errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) || err == nil && len(out) > limit {
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) {
+		return nil, fmt.Errorf("zstd needs a larger window than the frame's or %d MiB (use a level up to 20): %w", zstdMemory>>20, ErrTooLarge)
+	}
+	if errors.Is(err, zstd.ErrDecoderSizeExceeded) || err == nil && len(out) > limit {
 		return nil, fmt.Errorf("records unpack to more than %d bytes: %w", limit, ErrTooLarge)
 	}
 	return out, err

@@ -16,3 +16,12 @@ func Seal(p []byte) {
 	}
 	binary.BigEndian.PutUint32(p[17:], crc32.Checksum(p[crcStart:end], castagnoli))
 }
+
+// WithBody returns a batch with the header of raw, and another codec and content.
+func WithBody(raw []byte, codec Codec, body []byte) []byte {
+	h, _ := ParseHeader(raw)
+	h.Attributes, h.Size = int16(codec), HeaderSize+len(body)
+	out := append(make([]byte, HeaderSize), body...)
+	putHeader(out, h)
+	return out
+}

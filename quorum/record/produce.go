@@ -51,8 +51,8 @@ func reject(code raft.ErrorCode, format string, args ...any) error {
 	return &Rejection{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// CheckProduce validates the records field of a Produce request, which must be exactly one batch that
-// can be appended unchanged. Compressed records are decompressed for the check but stored compressed.
+// CheckProduce validates the records field of a Produce request, which must be exactly one portable batch
+// that can be appended unchanged. Compressed records are decompressed for the check but stored compressed.
 // Any error is a *Rejection.
 // Each visit function is called for every record, so that the caller need not decompress them again.
 func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
@@ -76,12 +76,12 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	}
 	n := 0
 	var withoutKey []int
-	for r, err := range b.Records() {
+	for r, err := range b.portableRecords() {
 		switch {
 		case errors.Is(err, ErrTooLarge):
 			return Batch{}, reject(MessageTooLarge, "%v", err)
-		case err != nil:
-			return Batch{}, reject(raft.CorruptMessage, "%v", err)
+		case err != nil: // the CRC has matched, so a retry would not help, and clients retry CorruptMessage
+			return Batch{}, reject(raft.InvalidRecord, "%v", err)
 		case r.Offset-b.BaseOffset != int64(n):
 			return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: []int{n}, Reason: fmt.Sprintf("offset delta %d", r.Offset-b.BaseOffset)}
 		case mode == Keyed && r.Key == nil && len(withoutKey) < maxRecordErrors:

@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/binary"
+	"fmt"
 	"iter"
 )
 
@@ -14,8 +15,10 @@ type Record struct {
 	Value     []byte // nil: a tombstone
 
 	headers     []byte
-	headerCount int
 	tail        []byte // the encoded record from its offset delta on, which Compact copies unchanged
+	headerCount int32
+	attributes  byte // unused by Kafka
+	longVarint  bool // see cursor
 }
 
 // RecordHeader is a name and value that a producer attached to a record.
@@ -47,25 +50,41 @@ func (b Batch) Records() iter.Seq2[Record, error] {
 			yield(Record{}, err)
 			return
 		}
-		last := int64(-1)
-		for i := range b.Count {
-			r, n, err := parseRecord(p, b.Header)
-			if err == nil && r.Offset-b.BaseOffset <= last {
-				err = corrupt("offset delta %d after %d", r.Offset-b.BaseOffset, last)
-			}
-			if err != nil {
-				yield(Record{}, corruptAt(i, err))
-				return
-			}
-			last = r.Offset - b.BaseOffset
-			p = p[n:]
-			if !yield(r, nil) {
+		b.each(p, anyReadable, yield)
+	}
+}
+
+// strictness selects the records that each accepts.
+type strictness bool
+
+const anyReadable, onlyPortable strictness = false, true
+
+// each yields the records in p, which is the decompressed content of b.
+func (b Batch) each(p []byte, accept strictness, yield func(Record, error) bool) {
+	last := int64(-1)
+	for i := range b.Count {
+		r, n, err := parseRecord(p, b.Header)
+		if err == nil && r.Offset-b.BaseOffset <= last {
+			err = corrupt("offset delta %d after %d", r.Offset-b.BaseOffset, last)
+		}
+		if err != nil {
+			yield(Record{}, corruptAt(i, err))
+			return
+		}
+		if accept == onlyPortable {
+			if err := r.checkPortable(); err != nil {
+				yield(Record{}, fmt.Errorf("%w: record %d: %w", ErrNotPortable, i, err))
 				return
 			}
 		}
-		if len(p) > 0 {
-			yield(Record{}, corrupt("%d bytes after the last of %d records", len(p), b.Count))
+		last = r.Offset - b.BaseOffset
+		p = p[n:]
+		if !yield(r, nil) {
+			return
 		}
+	}
+	if len(p) > 0 {
+		yield(Record{}, corrupt("%d bytes after the last of %d records", len(p), b.Count))
 	}
 }
 
@@ -78,8 +97,9 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 		return Record{}, 0, corrupt("length %d in %d bytes", length, len(p))
 	}
 	c := cursor{p: p[n : n+int(length)]}
-	c.skip(1) // attributes: unused
+	attributes := byte(c.uint(1))
 	timestamp := c.varint()
+	c.longVarint = n > binary.MaxVarintLen32 // only the timestamp delta has 64 bits
 	tail := c.p
 	delta := c.varint()
 	r := Record{Offset: h.BaseOffset + delta, Timestamp: h.BaseTimestamp + timestamp, Key: c.bytes(), Value: c.bytes(), tail: tail}
@@ -95,7 +115,7 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 	case count < 0 || count > int64(len(c.p)/2):
 		return Record{}, 0, corrupt("%d headers in %d bytes", count, len(c.p))
 	}
-	r.headers, r.headerCount = c.p, int(count)
+	r.headers, r.headerCount = c.p, int32(count)
 	for range count {
 		if key := c.bytes(); key == nil {
 			return Record{}, 0, corrupt("header without a name")
@@ -105,14 +125,16 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 	if c.bad || len(c.p) > 0 {
 		return Record{}, 0, corrupt("%d bytes left over, or headers cut off", len(c.p))
 	}
+	r.attributes, r.longVarint = attributes, c.longVarint
 	return r, n + int(length), nil
 }
 
 // cursor reads record fields. After invalid input it sets the flag bad, and its methods return zero
 // values.
 type cursor struct {
-	p   []byte
-	bad bool
+	p          []byte
+	bad        bool
+	longVarint bool // a varint had more bytes than a 32-bit one may have
 }
 
 func (c *cursor) skip(n int) {
@@ -124,11 +146,16 @@ func (c *cursor) skip(n int) {
 }
 
 func (c *cursor) varint() int64 {
+	if p := c.p; len(p) > 0 && p[0] < 0x80 { // most have one byte
+		c.p = p[1:]
+		return int64(p[0]>>1) ^ -int64(p[0]&1)
+	}
 	v, n := binary.Varint(c.p)
 	if n <= 0 {
 		c.bad, c.p = true, nil
 		return 0
 	}
+	c.longVarint = c.longVarint || n > binary.MaxVarintLen32
 	c.p = c.p[n:]
 	return v
 }
@@ -146,4 +173,23 @@ func (c *cursor) bytes() []byte {
 	b := c.p[:n:n]
 	c.p = c.p[n:]
 	return b
+}
+
+// take reads n bytes.
+func (c *cursor) take(n int) []byte {
+	p := c.p
+	if c.skip(n); c.bad {
+		return nil
+	}
+	return p[:n]
+}
+
+// uint reads a little-endian number of the given size in bytes.
+func (c *cursor) uint(size int) uint64 { return littleEndian(c.take(size)) }
+
+func littleEndian(p []byte) (n uint64) {
+	for i, b := range p {
+		n |= uint64(b) << (8 * i)
+	}
+	return n
 }
