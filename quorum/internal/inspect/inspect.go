@@ -102,6 +102,8 @@ type Part struct {
 	// Err says why the part is invalid, or why it cannot follow the previous parts. Value may be set
 	// anyway.
 	Err error
+	// NotPortable says why some Kafka clients cannot read a batch that is valid (see record.ErrNotPortable).
+	NotPortable error
 }
 
 // State is the content of quorum-state.
@@ -390,6 +392,9 @@ func (w *walker) run() error {
 		default:
 			p.Bytes, p.Value = int64(b.Size), b
 			p.Err = cmp.Or(w.follows(at, b), w.holds(at, b))
+			if errors.Is(p.Err, record.ErrNotPortable) {
+				p.NotPortable, p.Err = p.Err, readable(b)
+			}
 			if w.snap != nil {
 				w.snap.sum = crc32.Update(w.snap.sum, crcTable, b.Raw)
 			}
@@ -445,6 +450,16 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	return nil
 }
 
+// readable reports whether package record can read all records of a batch, whatever their form.
+func readable(b record.Batch) error {
+	for _, err := range b.Records() {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // holds validates the records of a batch.
 func (w *walker) holds(at int64, b record.Batch) error {
 	s := w.snap
@@ -452,12 +467,7 @@ func (w *walker) holds(at int64, b record.Batch) error {
 		if s != nil {
 			s.last = 0
 		}
-		for _, err := range b.Records() {
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return b.CheckPortable()
 	}
 	controls, err := record.DecodeControls(b)
 	if err != nil {

@@ -38,6 +38,7 @@ type logVerifier struct {
 	// neither the log nor an intact snapshot has one.
 	unreliable  raft.VoterSet
 	checkpoints []checkpointContent // the intact ones, ascending
+	notPortable notPortable         // among the batches that clients read: the newest checkpoint, and the log after it
 }
 
 type epochStart struct {
@@ -58,6 +59,8 @@ type checkpointContent struct {
 	file    string
 	set     raft.VoterSet
 	version int16
+
+	notPortable notPortable
 }
 
 // errTorn ends the reading of a log at its torn tail.
@@ -81,6 +84,7 @@ func (l *logVerifier) run() error {
 	l.checkCheckpoints()
 	l.checkVoters()
 	l.checkIdentity()
+	l.checkPortable()
 	l.Last, l.SoleVoter = l.extent().Last(), l.soleVoter()
 	l.advise(l.report.Findings[first:])
 	return nil
@@ -221,6 +225,7 @@ func (l *logVerifier) readCheckpoints() error {
 				l.find(Damage, l.file(name), p.Position, -1, doCheckpoint, "%v", p.Err)
 				return nil //nolint:nilerr // the error is already recorded as a finding
 			}
+			c.notPortable.add(l.file(name), p)
 			controls, err := controlsOf(p)
 			for _, r := range controls {
 				switch r := r.Record.(type) {
@@ -249,6 +254,7 @@ func (l *logVerifier) readCheckpoints() error {
 	slices.SortFunc(l.checkpoints, func(a, b checkpointContent) int { return a.id.Compare(b.id) })
 	for _, c := range l.checkpoints {
 		l.Checkpoints = append(l.Checkpoints, c.id)
+		l.notPortable = c.notPortable
 	}
 	return nil
 }
@@ -387,6 +393,9 @@ func (l *logVerifier) take(name string, p Part) error {
 	l.Batches++
 	l.Records += int64(b.Count)
 	l.Newest = max(l.Newest, b.MaxTimestamp)
+	if newest, _ := l.newest(); b.NextOffset() > newest.id.Offset {
+		l.notPortable.add(l.file(name), p)
+	}
 	if _, ok := l.boundaries[b.BaseOffset]; ok {
 		l.boundaries[b.BaseOffset] = p.Position
 	}
