@@ -54,6 +54,26 @@ func TestHabitsFromOtherStoresWorkOrGetAHint(t *testing.T) {
 	})
 }
 
+func TestDeleteByPrefixSaysWhenItLeftTheFolder(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		for _, test := range []struct{ keys, prefix, warning string }{
+			{"flags/a flags-old/x flagship", "flags", `"flags" also matched 2 keys outside "flags/", such as "flags-old/x"`},
+			{"flags-old/x", "flags", `also matched 1 key outside "flags/"`},
+			{"flags flags/a", "flags", ""},
+			{"flags/a flags/b/c", "flags/", ""},
+			{"team-1/a team-2/a", "team-", ""},
+			{"user1 user2", "user", ""},
+		} {
+			s.want(strings.ReplaceAll(test.keys+" ", " ", "\tv\n"), "append", 0, "")
+			env, _, stderr := s.env("", "delete", "--prefix", test.prefix)
+			code := Run(s.t.Context(), env)
+			if got := stderr.String(); code != 0 || !strings.Contains(got, test.warning) || (got == "") != (test.warning == "") {
+				s.t.Errorf("%q among %q: exit code %d and %q, want %q", test.prefix, test.keys, code, got, test.warning)
+			}
+		}
+	})
+}
+
 func TestPutNeverSilentlyDropsAValue(t *testing.T) {
 	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
 		s.want("piped", "put k -", 2, "use --value-file -")

@@ -68,16 +68,17 @@ func deletePrefix(ctx context.Context, e *Env, r *remote, prefix string, o progr
 		return err
 	}
 	defer t.Close()
-	var n int
+	var keys []string
 	// The transaction has no conditions, so a busy key cannot make it retry.
 	first, err := t.Txn(ctx, func(tx *client.Tx) error {
-		n = 0
+		keys = nil
 		for found := range t.List(prefix) {
 			tx.Delete(found.Key)
-			n++
+			keys = append(keys, found.Key)
 		}
 		return nil
 	})
+	n := len(keys)
 	rejected, _ := errors.AsType[*client.Error](err)
 	switch {
 	case errors.Is(err, client.ErrUnknownOutcome):
@@ -91,6 +92,7 @@ func deletePrefix(ctx context.Context, e *Env, r *remote, prefix string, o progr
 		warn(e, patternHint(prefix, "delete --prefix"))
 		return printResult(e, o, nothingAppended, fmt.Sprintf("no key starts with %q: nothing was deleted", prefix))
 	}
+	warn(e, widePrefixHint(prefix, keys))
 	result := appended{Records: n, Deletions: n, FirstOffset: first, LastOffset: first + int64(n) - 1}
 	return printResult(e, o, result, "deleted "+program.Plural(n, "key"))
 }
