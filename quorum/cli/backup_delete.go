@@ -45,13 +45,13 @@ func newBackupDelete(e *Env) *cobra.Command {
 			return err
 		}
 		if *o == program.AsJSON {
-			return program.PrintJSON(program.Screen(e.Stdout), d)
+			return program.PrintJSON(e.Stdout, d)
 		}
 		outcome := "Nothing was deleted. To delete these chains permanently, add --confirm."
 		if d.Deleted {
 			outcome = "These chains were deleted. A running backup notices within ten minutes."
 		}
-		_, err := fmt.Fprintf(program.Screen(e.Stdout), "%s\n%s%s\n", historyTitle(d.History, d.Owner), chainTable(d.Chains), outcome)
+		_, err := fmt.Fprintf(e.Stdout, "%s\n%s%s\n", historyTitle(d.History, d.Owner), chainTable(d.Chains), outcome)
 		return err
 	}
 	return cmd

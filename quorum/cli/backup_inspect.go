@@ -61,9 +61,9 @@ A chain is a full copy and the changes after it; it can restore any second from 
 			listing.Latest = &listedPoint{p.Chain.History(), backup.FormatTime(p.Time), p.Offset}
 		}
 		if *o == program.AsJSON {
-			return program.PrintJSON(program.Screen(e.Stdout), listing)
+			return program.PrintJSON(e.Stdout, listing)
 		}
-		_, err = fmt.Fprint(program.Screen(e.Stdout), listing)
+		_, err = fmt.Fprint(e.Stdout, listing)
 		return err
 	}
 	return cmd
@@ -169,9 +169,9 @@ it. The exit code is 1 if a chain does not restore.
 			fmt.Fprintf(&text, "%s/%s %s\n", r.History, r.Name, outcome)
 		}
 		if *o == program.AsJSON {
-			err = program.PrintJSON(program.Screen(e.Stdout), results)
+			err = program.PrintJSON(e.Stdout, results)
 		} else {
-			_, err = fmt.Fprint(program.Screen(e.Stdout), text.String())
+			_, err = fmt.Fprint(e.Stdout, text.String())
 		}
 		if failed > 0 {
 			return fmt.Errorf("%d of %d chains do not restore", failed, len(results))

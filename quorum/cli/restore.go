@@ -139,12 +139,12 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	case err != nil:
 		return err
 	case *r.out == program.AsJSON:
-		return program.PrintJSON(program.Screen(e.Stdout), result)
+		return program.PrintJSON(e.Stdout, result)
 	}
 	point := fmt.Sprintf("all records before offset %d, as of %s (%s ago), from %s/%s", result.Offset, backup.FormatTime(result.Time),
 		time.Since(result.Time).Round(time.Second), result.History, result.Chain)
 	if o.DryRun {
-		_, err = fmt.Fprintln(program.Screen(e.Stdout), "would restore", point)
+		_, err = fmt.Fprintln(e.Stdout, "would restore", point)
 		return err
 	}
 	did := "restored"
@@ -152,7 +152,7 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 		did = "an earlier run already restored"
 		point += "\nNothing was changed, and records that were appended since then are still there. To restore again, empty the directory."
 	}
-	_, err = fmt.Fprintf(program.Screen(e.Stdout), `%s %s
+	_, err = fmt.Fprintf(e.Stdout, `%s %s
 Node %d in %s is the only voter of the new cluster %s. New records start at offset %d.
 Next, start it: quorum run --config %s
 Then format and start each other member, and add it with quorum voter add:

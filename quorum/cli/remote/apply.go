@@ -110,10 +110,10 @@ func (r *remote) applyOnce(ctx context.Context, f applyFlags) error {
 	if err != nil {
 		return err
 	}
-	if out := program.Screen(r.env.Stdout); *f.output == program.AsJSON {
-		err = program.PrintJSON(out, result)
+	if *f.output == program.AsJSON {
+		err = program.PrintJSON(r.env.Stdout, result)
 	} else {
-		_, err = io.WriteString(out, result.String())
+		_, err = io.WriteString(r.env.Stdout, result.String())
 	}
 	for _, warning := range result.Warnings() {
 		warn(r.env, warning)
@@ -139,17 +139,16 @@ func (r *remote) awaitSidecars(ctx context.Context, f applyFlags, origin keyfile
 		}
 	})
 	progress.End()
-	out := program.Screen(r.env.Stderr)
 	if lagging, ok := errors.AsType[*fileapply.LaggingError](err); ok {
 		for _, line := range lagging.Lines() {
-			fmt.Fprintln(out, line)
+			fmt.Fprintln(r.env.Stderr, line)
 		}
 		err = fmt.Errorf("the files are not in use at %d of %d sidecars", len(lagging.Reasons), lagging.Total)
 	}
 	if err != nil {
 		return fmt.Errorf("the keys are written, but after %s: %w", r.timeout, err)
 	}
-	fmt.Fprintf(out, "the files are in use at %s\n", program.Plural(count, "sidecar"))
+	fmt.Fprintf(r.env.Stderr, "the files are in use at %s\n", program.Plural(count, "sidecar"))
 	return nil
 }
 

@@ -12,11 +12,11 @@ import (
 // This file has what sync and apply --watch share, which both keep running.
 
 func (r *remote) logger(form program.Output, level slog.Level) *slog.Logger {
-	out, options := program.Screen(r.env.Stderr), &slog.HandlerOptions{Level: level}
+	options := &slog.HandlerOptions{Level: level}
 	if form == program.AsJSON {
-		return slog.New(slog.NewJSONHandler(out, options))
+		return slog.New(slog.NewJSONHandler(r.env.Stderr, options))
 	}
-	return slog.New(slog.NewTextHandler(out, options))
+	return slog.New(slog.NewTextHandler(r.env.Stderr, options))
 }
 
 // listenForHealth opens the address of --health. It returns nil if that is empty.

@@ -91,7 +91,7 @@ With -o json it prints the record's offset too, for "quorum put --if-offset".`,
 			warn(e, missingKeyHint(t, args[0], "list"))
 			return program.WithExitCode(fmt.Errorf("key %q does not exist", args[0]), program.NoSuchKey)
 		case *o == program.AsJSON:
-			return program.PrintJSON(program.Screen(e.Stdout), entryOf(found))
+			return program.PrintJSON(e.Stdout, entryOf(found))
 		}
 		value := string(found.Value)
 		if program.IsTerminal(e.Stdout) {
@@ -100,7 +100,7 @@ With -o json it prints the record's offset too, for "quorum put --if-offset".`,
 		if !noNewline {
 			value += "\n"
 		}
-		_, err = io.WriteString(program.Screen(e.Stdout), value)
+		_, err = io.WriteString(e.Stdout, value)
 		return err
 	}
 	return cmd
@@ -169,7 +169,7 @@ Lines are quoted as by "quorum read", so "quorum append" can read them. With -o 
 		}
 		t.Close()
 		warn(e, emptyTableHint(t, prefixOf(args), "list"))
-		out := bufio.NewWriter(program.Screen(e.Stdout))
+		out := bufio.NewWriter(e.Stdout)
 		encoder := jsonLines(out)
 		for found := range t.List("") {
 			if keysOnly {

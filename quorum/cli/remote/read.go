@@ -72,7 +72,7 @@ func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o 
 		return err
 	}
 	defer log.Close()
-	out := bufio.NewWriter(program.Screen(e.Stdout))
+	out := bufio.NewWriter(e.Stdout)
 	encoder := jsonLines(out)
 	ctx, cancel := log.WithSilence(ctx, r.timeout)
 	defer cancel()

@@ -71,8 +71,7 @@ func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlag
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	warner.Go(func() { warnWithoutContact(ctx, e, t, max(r.timeout, 3*time.Second)) })
-	out := program.Screen(e.Stdout)
-	encoder := jsonLines(out)
+	encoder := jsonLines(e.Stdout)
 	loaded, changes := false, uint(0)
 	for event, err := range t.Watch(ctx) {
 		if loaded && event.Kind != client.EventLoaded {
@@ -86,7 +85,7 @@ func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlag
 		case o == program.AsJSON:
 			err = encoder.Encode(watchEvent{event.Kind, event.Offset, new(entryOf(event.Entry))})
 		case event.Kind != client.EventLoaded:
-			_, err = io.WriteString(out, lineOfEntry(event.Entry))
+			_, err = io.WriteString(e.Stdout, lineOfEntry(event.Entry))
 		}
 		if err != nil {
 			return fmt.Errorf("watch: %w", err)

@@ -49,7 +49,7 @@ Supported files: ` + readableFiles + `.`,
 	cmd.Flags().BoolVar(&records, "records", false, "show the records of each batch, keys and values included")
 	o := program.OutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		out := bufio.NewWriter(program.Screen(e.Stdout))
+		out := bufio.NewWriter(e.Stdout)
 		d := &dumper{env: e, out: out, records: records}
 		if *o == program.AsJSON {
 			d.json = json.NewEncoder(out)

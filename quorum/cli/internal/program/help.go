@@ -2,6 +2,7 @@ package program
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -14,8 +15,8 @@ import (
 )
 
 // fitHelp wraps --help to the width of the terminal. Output to a pipe or file is left as it is.
-func fitHelp(root *cobra.Command, out any) {
-	f, ok := out.(*os.File)
+func fitHelp(root *cobra.Command, out io.Writer) {
+	f, ok := unprotected(out).(*os.File)
 	if !ok {
 		return
 	}

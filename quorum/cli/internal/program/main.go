@@ -21,7 +21,8 @@ func MainOf(root func(*Env) *cobra.Command) int {
 	ctx, stop := withSignals(context.Background())
 	defer stop()
 	env := Env{
-		Called: called(os.Args[0]), Args: os.Args[1:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv, FS: vfs.OS,
+		Called: called(os.Args[0]), Args: os.Args[1:], LookupEnv: os.LookupEnv, FS: vfs.OS,
+		Stdin: os.Stdin, Stdout: protectTerminal(os.Stdout), Stderr: protectTerminal(os.Stderr),
 		Listen: (&net.ListenConfig{}).Listen, Dial: new(transport.Dialer).Dial,
 		OutliveReaders: func() { signal.Ignore(syscall.SIGPIPE) },
 	}

@@ -22,7 +22,7 @@ func (e *Env) HasPipedInput() bool {
 // ends the process by SIGPIPE, as the next write would. If the process ignores that signal, it cancels the context.
 func (e *Env) EndWithOutput(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
-	f, ok := e.Stdout.(*os.File)
+	f, ok := unprotected(e.Stdout).(*os.File)
 	if !ok {
 		return ctx, cancel
 	}

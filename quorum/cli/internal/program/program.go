@@ -68,7 +68,7 @@ func Run(ctx context.Context, env *Env, root *cobra.Command) int {
 		code = BadUsage // the command never started, so its flags or arguments were rejected
 		err = withSuggestion(cmd, err)
 	}
-	fmt.Fprintf(Screen(env.Stderr), "%s: %s\n", root.DisplayName(), FitConfigHint(cmd, OneLine(err)))
+	fmt.Fprintf(env.Stderr, "%s: %s\n", root.DisplayName(), FitConfigHint(cmd, OneLine(err)))
 	return code
 }
 

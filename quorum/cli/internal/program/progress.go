@@ -3,11 +3,8 @@ package program
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/term"
 )
 
 // ProgressLine shows the progress of long work on standard error. On a terminal it is one line that is
@@ -35,11 +32,6 @@ func (e *Env) ProgressLine() *ProgressLine {
 	return p
 }
 
-func IsTerminal(w any) bool {
-	f, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // Show prints the progress, unless it was printed recently.
 func (p *ProgressLine) Show(format string, args ...any) {
 	now := time.Now()
@@ -52,14 +44,15 @@ func (p *ProgressLine) Show(format string, args ...any) {
 		fmt.Fprintln(p.out, text)
 		return
 	}
-	fmt.Fprintf(p.out, "\r%-*s", p.width, text)
+	fmt.Fprint(unprotected(p.out), "\r")
+	fmt.Fprintf(p.out, "%-*s", p.width, text)
 	p.width = max(p.width, len(text))
 }
 
 // End erases the line.
 func (p *ProgressLine) End() {
 	if p.width > 0 {
-		fmt.Fprintf(p.out, "\r%s\r", strings.Repeat(" ", p.width))
+		fmt.Fprintf(unprotected(p.out), "\r%s\r", strings.Repeat(" ", p.width))
 		p.width = 0
 	}
 }

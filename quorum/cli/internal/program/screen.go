@@ -3,25 +3,49 @@ package program
 import (
 	"fmt"
 	"io"
+	"os"
+	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/term"
 )
 
-// Screen returns w, unless that is a terminal. It then returns a writer that replaces each character which could
-// change the terminal's state, or hide or reorder text, by an escape sequence such as \u202e. JSON stays valid.
-func Screen(w io.Writer) io.Writer {
-	if !IsTerminal(w) {
-		return w
+// protectTerminal returns f, unless that is a terminal. It then returns a writer that replaces each character which could
+// change the terminal's state, or hide or reorder text, by an escape sequence such as \u202e. JSON stays valid. MainOf applies it
+// to both output streams, so commands print users' text as it is.
+func protectTerminal(f *os.File) io.Writer {
+	if !IsTerminal(f) {
+		return f
 	}
-	return &screen{out: w}
+	return &screen{out: f}
 }
 
+// unprotected returns the stream behind the result of protectTerminal.
+func unprotected(w io.Writer) io.Writer {
+	if s, ok := w.(*screen); ok {
+		return s.out
+	}
+	return w
+}
+
+// IsTerminal reports whether an output stream is a terminal.
+func IsTerminal(w io.Writer) bool {
+	f, ok := unprotected(w).(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// screen is safe for concurrent use, like the file that it replaces.
 type screen struct {
-	out     io.Writer
+	out io.Writer
+
+	mu      sync.Mutex
 	partial []byte // the start of a character whose end is in the next write
 }
 
 func (s *screen) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.partial = append(s.partial, p...)
 	var shown []byte
 	for utf8.FullRune(s.partial) {
