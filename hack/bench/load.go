@@ -27,6 +27,7 @@ type workload struct {
 	valueBytes       int
 	keys             int64
 	prefixes         int           // the keys take turns among so many of appPrefix; 0: they are bare numbers
+	codec            string        // of franz-go's producer; empty: none
 	interval         time.Duration // between the starts of a writer's appends; 0: none
 	total            int64         // the writers stop after this many values; 0: no limit
 	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
@@ -137,7 +138,7 @@ func writeAll(ctx context.Context, c *cluster, leader *member, w workload) error
 }
 
 func (l *load) write(ctx context.Context, to client) {
-	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
+	b := batch{data: l.values(), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
 	served := sync.OnceFunc(func() { l.served.Add(1) })
 	for ctx.Err() == nil {
 		b.first = l.begun.Add(int64(l.batch)) - int64(l.batch)

@@ -146,6 +146,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 	choose("peers", slices.Concat(peerScenarios(), tableScenarios()))
 	choose("fanout", fanoutScenarios())
 	choose("shared", sharedScenarios())
+	choose("compressed", compressedScenarios())
 	choose("growth", growthScenarios())
 	if len(unknown) > 0 {
 		return nil, fmt.Errorf("-scenarios %q: want %s", unknown[0], scenarioNames())
@@ -155,7 +156,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), growthScenarios()) {
+	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), compressedScenarios(), growthScenarios()) {
 		names = append(names, s.name)
 	}
 	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")
