@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,7 +30,7 @@ type Record struct {
 	Headers   []Header
 }
 
-// Header is a name and a value attached to a record.
+// Header is a name and a value attached to a record. The name must be UTF-8.
 type Header struct {
 	Key   string
 	Value []byte
@@ -245,9 +246,12 @@ func (l *Log) AppendBatch(ctx context.Context, records ...Record) (int64, error)
 //   - It has a condition. An older leader would ignore the condition, and a failed condition would
 //     reject the other records in the batch too.
 //   - Its timestamp would overflow in franz-go, which counts nanoseconds in an int64.
+//   - A header's name is not UTF-8. The leader rejects its whole batch, and franz-go would drop the reason.
 func (r Record) needsOwnBatch() bool {
 	overflows := !r.Timestamp.IsZero() && !time.Unix(0, r.Timestamp.UnixNano()).Equal(r.Timestamp)
-	return r.size()+perRecord+perHeader*len(r.Headers) > sharedBatch || r.conditional() || overflows
+	large := r.size()+perRecord+perHeader*len(r.Headers) > sharedBatch
+	binaryName := slices.ContainsFunc(r.Headers, func(h Header) bool { return !utf8.ValidString(h.Key) })
+	return large || r.conditional() || overflows || binaryName
 }
 
 func (r Record) conditional() bool {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -167,8 +169,17 @@ func TestCopyOfALog(t *testing.T) {
 		}
 		large := strings.Repeat("0123456789abcdef", 100_000)
 		var first strings.Builder
+		binaryName := func(h client.Header) bool { return !utf8.ValidString(h.Key) }
 		for _, r := range strange {
 			line, err := json.Marshal(jsonOf(r))
+			if slices.ContainsFunc(r.Headers, binaryName) {
+				const why = `header name "\xff", expected UTF-8`
+				if code, stderr := runAt(t, q, string(line), io.Discard, "append", "--input", "json"); code != 1 || !strings.Contains(stderr, why) {
+					t.Errorf("code %d and %s, want 1 and %s", code, stderr, why)
+				}
+				r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), binaryName)
+				line, err = json.Marshal(jsonOf(r))
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
