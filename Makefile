@@ -117,7 +117,7 @@ endif
 
 # The tests of these packages open no socket and start no program. Others need /proc, or loopback addresses besides 127.0.0.1.
 PORTABLE_PACKAGES = $(addprefix ./quorum/,sim storage raft/... replica record group state identity wire config) \
-	$(addprefix ./controllers/,plan access resources)
+	$(addprefix ./controllers/,plan resources)
 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
@@ -286,6 +286,10 @@ browser: ## Test the members' status page in headless Chromium; PICTURE=/path/na
 .PHONY: flux
 flux: ## Apply and wait for quorums with Flux's own library
 	$(WITH_ENVTEST) go test -C hack/flux -count=1 .
+
+.PHONY: ecosystem
+ecosystem: ## Run the manual's manifests with real Flux, kube-router, metrics-server, Prometheus and cert-manager; PARTS=Flux selects (root)
+	@hack/ecosystem/run $(PARTS)
 
 .PHONY: interop
 interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
