@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -179,6 +181,63 @@ func TestCallersDoNotWaitForThePollToEnd(t *testing.T) {
 				t.Errorf("%d runs: %v", runs, err)
 			}
 		})
+	})
+}
+
+func TestSyncKeepsItsAuthenticatedConnection(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		file := filepath.Join(t.TempDir(), "client.properties")
+		if err := os.WriteFile(file, rotate(t, q), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var dials atomic.Int64
+		open := func(prefix string) *client.Table {
+			c, err := client.Load(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				dials.Add(1)
+				return q.Net.Dial(ctx, network, address)
+			}
+			table, err := c.OpenTable(t.Context(), nil, client.TableOptions{Prefix: prefix})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(table.Close)
+			return table
+		}
+		writer, table := open("other/"), open("flags/")
+		began := time.Now()
+		for range 20 {
+			write(t, writer, "other/k=v")
+			mustSync(t, table)
+		}
+		if took := time.Since(began); took > time.Second || dials.Load() > 6 {
+			t.Errorf("it took %v and %d connections", took, dials.Load())
+		}
+	})
+}
+
+func TestStaleLoadIsFilteredToo(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		long := strings.Repeat("p", 1000) // a member compares only its beginning
+		replicate(t, q, long+"a=1", long+"b=1", long+"a/gone=1")
+		writeOthers(t, openTable(t, q, q.Net.Dial, "other/"), 3000)
+		end := replicate(t, q, long+"a/gone", "other/last=1").Offset
+		q.Members[0].Kill()
+		q.Members[1].Kill()
+		var tr traffic
+		c := &client.Client{Dial: tr.count(q.Net.Dial)}
+		table, err := c.OpenTable(t.Context(), q.Addresses(config.Client), client.TableOptions{Prefix: long + "a", AllowStale: true, IdleTimeout: 10 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		wantContent(t, table, "", long+"a=1")
+		if s := table.Status(); !s.Stale || s.Offset != end || tr.received.Load() > 50_000 {
+			t.Errorf("got %+v after %d bytes, want a stale state at offset %d", s, tr.received.Load(), end)
+		}
 	})
 }
 

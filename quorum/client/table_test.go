@@ -239,7 +239,7 @@ func TestUpdateAfterALostAttempt(t *testing.T) {
 					})
 					return true, arrives
 				}}, err
-			}, "")
+			}, "n")
 			if _, err := table.Update(t.Context(), "n", increment); err != nil {
 				t.Errorf("the first attempt arrives %v: %v", arrives, err)
 			}
