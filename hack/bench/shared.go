@@ -93,6 +93,8 @@ func upShared(ctx context.Context, c *cluster) (leader *member, ours bool, err e
 const (
 	startPrefixes = 10
 	startTables   = 1000
+	// stepTimeout ends a step on a machine that is too busy for its clients, whose retries then keep it busy.
+	stepTimeout = time.Minute
 )
 
 func loadBesideOthers(ctx context.Context, c *cluster) (figures, error) {
@@ -163,6 +165,8 @@ func timeGets(ctx context.Context, c *cluster, leader *member) (float64, error) 
 
 // startTogether opens tables at once, beside one writer. The tables stay open until the last has loaded.
 func startTogether(ctx context.Context, c *cluster, leader *member, n int) (figures, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
 	w := usual(1, 1)
 	w.keys, w.interval = 1, 5*time.Millisecond
 	l, err := startLoad(ctx, c, leader, w)
@@ -291,6 +295,8 @@ func watchBesideOthers(ctx context.Context, c *cluster) (figures, error) {
 }
 
 func (p watchPoint) measure(ctx context.Context, c *cluster, leader *member, f figures) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout+2*c.options.duration)
+	defer cancel()
 	w := usual(1, 1)
 	w.prefixes, w.keys, w.interval = p.prefixes, int64(p.prefixes), time.Second/time.Duration(p.perSecond)
 	l, err := startLoad(ctx, c, leader, w)

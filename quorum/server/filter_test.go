@@ -34,7 +34,7 @@ func TestFilteredFetchFailsLikeAnyOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader, flags := c.leader(), wire.Filter{Prefix: "flags/"}
-		follower, epoch := c.others(leader)[0], int32(c.status(leader).Epoch)
+		follower, epoch := c.others(leader)[0], c.status(leader).Epoch
 		for name, row := range map[string]struct {
 			at     *testMember
 			offset int64
