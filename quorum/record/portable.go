@@ -85,13 +85,11 @@ func decodePortableGzip(src []byte) ([]byte, error) {
 	return out, nil
 }
 
-// checkSnappy allows one standard Snappy block, or the xerial framing of such blocks. src must be decodable.
+// checkSnappy allows one standard Snappy block, or the xerial framing of such blocks, whose version the clients
+// ignore. src must be decodable.
 func checkSnappy(src []byte) error {
 	if !bytes.HasPrefix(src, xerialMagic) {
 		return checkSnappyBlock(src)
-	}
-	if version := int32(binary.BigEndian.Uint32(src[len(xerialMagic):])); version < 1 {
-		return fmt.Errorf("xerial framing of version %d, expected at least 1", version)
 	}
 	for src = src[xerialHeader:]; len(src) > 0; {
 		end := 4 + binary.BigEndian.Uint32(src)

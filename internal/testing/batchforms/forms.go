@@ -40,7 +40,7 @@ func Portable() []Form {
 		form("one block", record.Snappy, s2.EncodeSnappy(nil, r)),
 		form("xerial framing", record.Snappy, xerial(1, s2.EncodeSnappy(nil, head), s2.EncodeSnappy(nil, tail))),
 		form("xerial framing with an empty block", record.Snappy, xerial(1, s2.EncodeSnappy(nil, head), []byte{0}, s2.EncodeSnappy(nil, tail))),
-		form("xerial framing with a little-endian version", record.Snappy, xerial(1<<24, s2.EncodeSnappy(nil, r))),
+		form("xerial framing of version 0", record.Snappy, xerial(0, s2.EncodeSnappy(nil, r))),
 		form("a copy with an offset of four bytes", record.Snappy, snappyAround(9, []byte{0, 'a', 7<<2 | 3, 1, 0, 0, 0})),
 
 		form("all checksums and the size", record.LZ4, lz4Frame(r, lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(r))))),
@@ -70,7 +70,6 @@ func NotPortable() []Form {
 
 		form("S2's repeated offset", record.Snappy, snappyAround(9, []byte{0, 'a', 1, 1, 1, 0})),
 		form("S2 in xerial framing", record.Snappy, xerial(1, snappyAround(9, []byte{0, 'a', 1, 1, 1, 0}))),
-		form("xerial framing of version 0", record.Snappy, xerial(0, s2.EncodeSnappy(nil, r))),
 
 		form("linked blocks", record.LZ4, lz4Blocks(0x40, lz4Stored(recordOf(nil)))),
 		form("two frames", record.LZ4, slices.Concat(lz4Frame(head), lz4Frame(tail))),
@@ -78,7 +77,7 @@ func NotPortable() []Form {
 		form("the legacy format", record.LZ4, lz4Frame(r, lz4.LegacyOption(true))),
 		form("an empty uncompressed block", record.LZ4, lz4Blocks(0x60, lz4Stored(small), lz4Stored(nil), lz4Stored(smallEnd))),
 		form("an empty compressed block", record.LZ4, lz4Blocks(0x60, lz4Sized([]byte{0}), lz4Stored(recordOf(nil)))),
-		form("a block that ends with four literals", record.LZ4, lz4Around(25, lz4Block([]sequence{{1, 1, 20}}, 4))),
+		form("a block that ends with four literals", record.LZ4, lz4Around(15, lz4Block([]sequence{{1, 1, 10}}, 4))),
 
 		form("offsets with the accuracy log 9", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw(16), zstdWithOffsetLog(9)))),
 		form("the offset 0", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw(16), zstdMatch(3)))),

@@ -126,7 +126,7 @@ func (g *Generator) snappy() []byte {
 		size += length
 	}
 	block := snappyAround(size, elements)
-	return pick(g.rng, block, xerial(1, block), xerial(1, []byte{0}, block, []byte{0}))
+	return pick(g.rng, block, xerial(1, block), xerial(g.rng.Uint32(), []byte{0}, block, []byte{0}))
 }
 
 func (g *Generator) lz4() []byte {
