@@ -189,7 +189,7 @@ func reportFailure(e *Env, token raft.FatalReason, err error) {
 	if errors.Is(err, store.ErrNoCredentials) {
 		token = status.NoCredentials
 	}
-	writeTerminationLog(e, &server.Fatal{Token: token, Message: program.OneLine(err)})
+	e.WriteTerminationLog(&server.Fatal{Token: token, Message: program.OneLine(err)})
 }
 
 const day = 24 * time.Hour

@@ -126,6 +126,9 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 		if err := r.readMember(&o); err != nil {
 			return err
 		}
+		if err := offline.Unformat(e, o.Config, storage.Meta{ClusterID: o.ClusterID, NodeID: o.Config.NodeID, DirectoryID: o.DirectoryID}); err != nil {
+			return err
+		}
 	}
 	progress := e.ProgressLine()
 	o.Progress = func(done, total int64) { progress.Show("restored %d of %d MiB", done>>20, total>>20) }

@@ -16,12 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
-
-// terminationLog is where Kubernetes reads a container's termination message. It is written only if it
-// exists.
-const terminationLog = "/dev/termination-log"
 
 // newRun is `quorum run`: it runs one member until a signal stops it.
 func newRun(env *Env) *cobra.Command {
@@ -51,7 +46,7 @@ A fatal error is reported as an upper-case error code and one sentence, on stand
 			env.IgnoreSIGPIPE()
 			err := runMember(c.Context(), env, file, access, level, format)
 			if fatal, ok := errors.AsType[*server.Fatal](err); ok {
-				writeTerminationLog(env, fatal)
+				env.WriteTerminationLog(fatal)
 			}
 			if errors.Is(err, server.ErrKilled) {
 				return program.WithExitCode(err, 128+int(syscall.SIGKILL))
@@ -114,13 +109,5 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 		return slog.New(slog.NewJSONHandler(w, options)), levels, nil
 	default:
 		return nil, nil, fmt.Errorf("log format %q: expected text or json", format)
-	}
-}
-
-// writeTerminationLog tells Kubernetes why the process exits. Errors are ignored, because standard
-// error has the same message.
-func writeTerminationLog(env *Env, fatal *server.Fatal) {
-	if there, _ := vfs.Exists(env.FS, terminationLog); there {
-		_ = vfs.WriteFile(env.FS, terminationLog, []byte(fatal.Error()+"\n"))
 	}
 }

@@ -42,7 +42,7 @@ func newContainer(t *testing.T, edit func(map[string]string)) *container {
 	t.Helper()
 	root := t.TempDir()
 	c := &container{t: t, root: root, config: filepath.Join(root, "quorum.properties"), data: filepath.Join(root, "data"), last: filepath.Join(root, "last")}
-	c.fs = vfs.Mount(vfs.OS, map[string]string{root: root, terminationLog: c.last})
+	c.fs = vfs.Mount(vfs.OS, map[string]string{root: root, "/dev/termination-log": c.last})
 	ports := make([]string, 2)
 	for i := range ports {
 		l, err := memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0")

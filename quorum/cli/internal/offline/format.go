@@ -48,7 +48,8 @@ the initial voters of a new quorum. Each quorum needs its own cluster id: "quoru
 
 Format the first voters of a new quorum with the same --initial-controllers (or a single voter with --standalone), and members
 that join later with --no-initial-controllers. With controller.quorum.voters in the configuration, none of the three
-is allowed. Formatting again succeeds and changes nothing if the ids are the same, and fails otherwise.`,
+is allowed. Formatting again succeeds and changes nothing if the ids are the same, and fails otherwise. Until a member has run,
+it can also drop initial voters.`,
 		Example: `  quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
   CLUSTER_ID=$(quorum random-uuid)    # for three voters: make these two once, and take them to each machine
   VOTERS=0@q-0:9093:$(quorum random-uuid),1@q-1:9093:$(quorum random-uuid),2@q-2:9093:$(quorum random-uuid)
@@ -70,7 +71,15 @@ is allowed. Formatting again succeeds and changes nothing if the ids are the sam
 		}
 		return nil
 	})
-	cmd.RunE = func(*cobra.Command, []string) error { return Format(e, f, *o) }
+	cmd.RunE = func(*cobra.Command, []string) error {
+		err := Format(e, f, *o)
+		if fault, ok := errors.AsType[*storage.Fault](err); ok {
+			e.WriteTerminationLog(fault)
+		} else if errors.Is(err, storage.ErrDiskFull) {
+			e.WriteTerminationLog(fmt.Errorf("DISK_FULL: %w", err))
+		}
+		return err
+	}
 	return cmd
 }
 
@@ -84,6 +93,9 @@ func Format(e *Env, f FormatFlags, o program.Output) error {
 		return err
 	}
 	options.Timestamp = time.Now().UnixMilli()
+	if err := dropInitialVoters(e, c, options); err != nil {
+		return err
+	}
 	_, err = storage.ReadMeta(e.FS, c.LogDir)
 	existed := err == nil
 	if !existed && backup.Unfinished(e.FS, c.LogDir) {
