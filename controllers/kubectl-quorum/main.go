@@ -44,7 +44,7 @@ func newRoot(c *cluster, env *remote.Env) *cobra.Command {
 	}
 	root.SetFlagErrorFunc(remote.FlagError)
 	c.bind(root.PersistentFlags())
-	root.AddCommand(newStatus(c), newExplain(c), newReport(c), remote.Version(env))
+	root.AddCommand(newStatus(c), newExplain(c), newReport(c), newAdopt(c), remote.Version(env))
 	root.AddCommand(remote.ByName(env, c.locate)...)
 	return root
 }

@@ -1,0 +1,266 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+// This file binds each candidate PV to a PVC, and reads it with `quorum verify` in a Pod of the same name.
+
+// readAll reads the candidates at the same time. It leaves their PVCs, but no Pod.
+func (a *adoption) readAll(ctx context.Context, mq *v1alpha1.MetadataQuorum, candidates []corev1.PersistentVolume) ([]*volume, error) {
+	if err := a.releaseAll(ctx, candidates); err != nil { // what an interrupted run has left
+		return nil, err
+	}
+	_, err := a.RESTMapper().RESTMapping(schema.GroupKind{Group: "security.openshift.io", Kind: "SecurityContextConstraints"})
+	assignedIDs := err == nil
+	fmt.Fprintf(a.progress, "reading %d volumes\n", len(candidates))
+	for _, pv := range candidates {
+		pvc := resources.VolumeClaim(mq, &pv)
+		pod, err := resources.VerifyPod(mq, pvc.Name, assignedIDs)
+		if err != nil {
+			return nil, err
+		}
+		// The new claimRef reserves the PV, so no other PVC can bind it meanwhile.
+		if err := a.setClaimRef(ctx, pv.Name, &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name}); err != nil {
+			return nil, err
+		}
+		if err := a.Create(ctx, pvc); err != nil {
+			return nil, fmt.Errorf("create a PVC for PV %s: %w", pv.Name, err)
+		}
+		if err := a.Create(ctx, pod); err != nil {
+			return nil, fmt.Errorf("create a Pod that reads PV %s: %w", pv.Name, err)
+		}
+	}
+	startBy := time.Now().Add(a.timeout)
+	var volumes []*volume
+	for _, pv := range candidates {
+		v, err := a.read(ctx, pv.Name, startBy)
+		if err != nil {
+			return nil, err
+		}
+		volumes = append(volumes, v)
+	}
+	return volumes, nil
+}
+
+// read waits for the Pod that reads a PV, and deletes it. A Pod that has started may take any time.
+func (a *adoption) read(ctx context.Context, pv string, startBy time.Time) (*volume, error) {
+	pod := &corev1.Pod{ObjectMeta: a.objectFor(pv)}
+	var state corev1.ContainerState
+	err := a.poll(ctx, 0, func() (string, error) {
+		if err := a.Get(ctx, client.ObjectKeyFromObject(pod), pod); err != nil {
+			return "", err
+		}
+		state = verifierState(pod)
+		switch {
+		case state.Running != nil:
+			return "the check of PV " + pv, nil
+		case state.Terminated != nil, pod.Status.Phase == corev1.PodFailed, time.Now().After(startBy):
+			return "", nil
+		}
+		return fmt.Sprintf("Pod %s, which reads PV %s (%s)", pod.Name, pv, whyNotStarted(pod)), nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read PV %s: %w", pv, err)
+	}
+	v := &volume{Unread: true, Note: "its Pod did not start: " + whyNotStarted(pod)}
+	if state.Terminated != nil {
+		output, err := a.kube.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, &corev1.PodLogOptions{Container: resources.ContainerName}).DoRaw(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("read the log of Pod %s: %w", pod.Name, err)
+		}
+		v = parseVerified(string(output))
+		if v.Unread {
+			v.Note = cmp.Or(v.Note, state.Terminated.Reason)
+		}
+	}
+	v.Name = pv
+	return v, a.remove(ctx, pod)
+}
+
+func verifierState(pod *corev1.Pod) corev1.ContainerState {
+	for _, c := range pod.Status.ContainerStatuses {
+		if c.Name == resources.ContainerName {
+			return c.State
+		}
+	}
+	return corev1.ContainerState{}
+}
+
+func whyNotStarted(pod *corev1.Pod) string {
+	if waiting := verifierState(pod).Waiting; waiting != nil && pod.Status.Message == "" {
+		return cmp.Or(waiting.Message, waiting.Reason)
+	}
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
+			return c.Message
+		}
+	}
+	return cmp.Or(pod.Status.Message, string(pod.Status.Phase))
+}
+
+// verified is the part of `quorum verify -o json` that the choice needs.
+type verified struct {
+	Whole bool
+	InUse bool
+	Meta  struct {
+		ClusterID string
+		voterKey
+	}
+	Logs []struct {
+		Name                string
+		End                 int64
+		Epochs, Checkpoints []struct {
+			Epoch  int32
+			Offset int64
+		}
+		Voters []string
+	}
+}
+
+// parseVerified reads the log of a Pod that ran `quorum verify -o json`. Its error message can come between the lines of the JSON.
+func parseVerified(output string) *volume {
+	var report, failure string
+	for line := range strings.Lines(output) {
+		if strings.ContainsAny(line[:1], "{ }") {
+			report += line
+		} else {
+			failure = strings.TrimPrefix(strings.TrimSpace(line), "quorum: ")
+		}
+	}
+	var found verified
+	switch err := json.Unmarshal([]byte(report), &found); {
+	case err != nil && strings.Contains(failure, "NOT_FORMATTED"):
+		return &volume{Note: "holds no member's directory"}
+	case err != nil, found.Meta.ClusterID == "", len(found.Logs) != 1:
+		return &volume{Unread: true, Note: failure}
+	case found.InUse:
+		return &volume{Unread: true, Note: "a member still runs on it"}
+	}
+	log := found.Logs[0]
+	v := &volume{
+		ClusterID: found.Meta.ClusterID, voterKey: found.Meta.voterKey, Topic: strings.TrimSuffix(log.Name, "-0"), Offset: log.End,
+		Damaged: !found.Whole, Note: failure,
+	}
+	for _, p := range slices.Concat(log.Epochs, log.Checkpoints) {
+		v.Epoch, v.Offset = max(v.Epoch, p.Epoch), max(v.Offset, p.Offset)
+	}
+	for _, voter := range log.Voters {
+		id, directory, _ := strings.Cut(voter, "@")
+		n, err := strconv.ParseInt(id, 10, 32)
+		if err != nil || directory == "" {
+			return &volume{Unread: true, Note: "has a static voter set, which the operator cannot run"}
+		}
+		v.Voters = append(v.Voters, voterKey{int32(n), directory})
+	}
+	return v
+}
+
+// releaseAll deletes the Pods and PVCs that readAll has created for these PVs, and gives each its earlier claimRef back.
+// A PV that had none stays reserved, so that no new member binds it.
+func (a *adoption) releaseAll(ctx context.Context, pvs []corev1.PersistentVolume) error {
+	var errs []error
+	for _, pv := range pvs {
+		errs = append(errs, a.release(ctx, &pv))
+	}
+	return errors.Join(errs...)
+}
+
+func (a *adoption) release(ctx context.Context, pv *corev1.PersistentVolume) error {
+	if err := a.remove(ctx, &corev1.Pod{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
+		return err
+	}
+	if err := a.remove(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
+		return err
+	}
+	if pv.Spec.ClaimRef == nil {
+		return nil
+	}
+	return a.setClaimRef(ctx, pv.Name, pv.Spec.ClaimRef)
+}
+
+// setClaimRef changes the claimRef of a PV, provided that it still has the policy Retain.
+func (a *adoption) setClaimRef(ctx context.Context, pv string, ref *corev1.ObjectReference) error {
+	patch, err := json.Marshal([]map[string]any{
+		{"op": "test", "path": "/spec/persistentVolumeReclaimPolicy", "value": corev1.PersistentVolumeReclaimRetain},
+		{"op": "add", "path": "/spec/claimRef", "value": ref},
+	})
+	if err == nil {
+		err = a.Patch(ctx, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: pv}}, client.RawPatch(types.JSONPatchType, patch))
+	}
+	if err != nil {
+		return fmt.Errorf("set the claimRef of PV %s: %w", pv, err)
+	}
+	return nil
+}
+
+// objectFor names the PVC and the Pod for a PV.
+func (a *adoption) objectFor(pv string) metav1.ObjectMeta {
+	return metav1.ObjectMeta{Namespace: a.namespace, Name: resources.AdoptedClaimName(a.name, pv)}
+}
+
+// remove deletes an object, and waits until it is gone.
+func (a *adoption) remove(ctx context.Context, obj client.Object) error {
+	if err := a.Delete(ctx, obj); err != nil {
+		return client.IgnoreNotFound(err)
+	}
+	return a.poll(ctx, 2*time.Minute, func() (string, error) {
+		err := a.Get(ctx, client.ObjectKeyFromObject(obj), obj)
+		if apierrors.IsNotFound(err) {
+			return "", nil
+		}
+		return "the deletion of " + obj.GetName(), err
+	})
+}
+
+// poll calls check until that waits for nothing, and shows what it waits for. A timeout of 0 means none.
+func (a *adoption) poll(ctx context.Context, timeout time.Duration, check func() (waitsFor string, err error)) error {
+	const interval, quietFor = 250 * time.Millisecond, 3 * time.Second
+	begun, shown := time.Now(), ""
+	for {
+		waitsFor, err := check()
+		switch waited := time.Since(begun); {
+		case err != nil || waitsFor == "":
+			return err
+		case timeout > 0 && waited > timeout:
+			return fmt.Errorf("gave up waiting for %s after %s", waitsFor, timeout)
+		case waited > quietFor && waitsFor != shown:
+			fmt.Fprintln(a.progress, "waiting for", printable(waitsFor))
+			shown = waitsFor
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(interval):
+		}
+	}
+}
+
+// printable replaces the control characters in text from a volume or a Pod.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text)
+}
