@@ -128,7 +128,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.CreateClaim:
 		return r.createClaim(ctx, s, a)
 	case plan.ResizeClaim:
-		return r.resize(ctx, mq, a)
+		return r.resize(ctx, s, a)
 	case plan.Adopt:
 		return r.edit(ctx, objectOf(mq, a.Kind, a.Name), a.UID, func(obj client.Object) {
 			resources.Relabel(obj, s.labels[a.UID])
@@ -152,6 +152,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.delete(ctx, claimOf(mq, a.Name), a.UID)
 	case plan.DiscardClaim:
 		return r.discardClaim(ctx, mq, a)
+	case plan.ReplanClaim:
+		return r.replanClaim(ctx, mq, a)
 	case plan.RecordFormatted:
 		if err := r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationFormatted, string(a.UID)); err != nil {
 			return err
@@ -244,14 +246,18 @@ func podOf(mq *v1alpha1.MetadataQuorum, name string) *corev1.Pod {
 
 // resize changes a PVC's requested size. The API server rejects that if the StorageClass does not
 // allow expansion or a quota is exceeded.
-func (r *MetadataQuorumReconciler) resize(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.ResizeClaim) error {
+func (r *MetadataQuorumReconciler) resize(ctx context.Context, s *scope, a plan.ResizeClaim) error {
+	mq := s.mq
 	from, to := plan.SizeText(a.From), plan.SizeText(a.To)
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, to)
 	err := r.Patch(ctx, claimOf(mq, a.Name), client.RawPatch(types.MergePatchType, patch), fieldOwner)
 	switch {
 	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
-		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: fmt.Sprintf("PVC %s cannot be expanded from %s to %s: %v",
-			a.Name, from, to, err)}
+		message := fmt.Sprintf("PVC %s cannot be expanded from %s to %s: %v", a.Name, from, to, err)
+		if strings.Contains(err.Error(), "must support resize") { // the admission plugin's words for a class without expansion
+			message += ". " + plan.HowToEnlarge(s.obs, a.Name)
+		}
+		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: message}
 	case err != nil:
 		return fmt.Errorf("request %s for PVC %s: %w", to, a.Name, err)
 	}

@@ -164,7 +164,7 @@ func (b *backup) whyNotRunning() string {
 
 // exitMessage returns the last termination message without its error code.
 func exitMessage(pod *corev1.Pod) string {
-	message := strings.TrimPrefix(strings.TrimSpace(terminationMessage(pod)), token(pod)+": ")
+	_, message := splitToken(terminationMessage(pod))
 	return shortNote(resources.HideCredentials(message))
 }
 
@@ -190,16 +190,6 @@ func restoredFact(responses []*status.Member) *plan.Restored {
 	default:
 		return &plan.Restored{Request: restored.Request, History: restored.History}
 	}
-}
-
-// createFormatPod formats or restores, as the identity record says.
-func (r *MetadataQuorumReconciler) createFormatPod(ctx context.Context, s *scope, a plan.CreateFormatPod) error {
-	return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod {
-		if plan.Restores(a.Initial) {
-			return resources.RestorePod(s.mq, from, a, r.DefaultImage, r.usersAssigned)
-		}
-		return resources.FormatPod(s.mq, from, a)
-	})
 }
 
 // keepFailure saves the error of a backup action for the condition BackedUp. It returns nil, so that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -49,13 +50,36 @@ func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a 
 	return r.create(ctx, s.mq, pvc)
 }
 
-// discardClaim deletes a PVC on which no member has run.
+// createFormatPod creates the Pod that formats or restores an initial voter's PVC.
+func (r *MetadataQuorumReconciler) createFormatPod(ctx context.Context, s *scope, a plan.CreateFormatPod) error {
+	return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod {
+		if plan.Restores(a.Initial) {
+			return resources.RestorePod(s.mq, from, a, r.DefaultImage, r.usersAssigned)
+		}
+		pod := resources.FormatPod(s.mq, from, a)
+		if slices.ContainsFunc(a.Initial, func(v plan.InitialVoter) bool { return v.NodeID == a.NodeID && v.Reformat }) {
+			pod.Spec.Containers[0].Image = r.DefaultImage
+		}
+		return pod
+	})
+}
+
+// replanClaim writes a reduced initial voter set to a PVC, provided that the PVC is unchanged.
+func (r *MetadataQuorumReconciler) replanClaim(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.ReplanClaim) error {
+	return r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) {
+		if obj.GetResourceVersion() == a.ResourceVersion {
+			resources.Replan(obj, a, r.now())
+		}
+	})
+}
+
+// discardClaim deletes a PVC that has never had a volume.
 func (r *MetadataQuorumReconciler) discardClaim(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.DiscardClaim) error {
 	if err := r.deleteUnchanged(ctx, claimOf(mq, a.Name), a.UID, a.ResourceVersion); err != nil {
 		return err
 	}
 	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventClaimDiscarded, actionScale,
-		"PVC %s was deleted: no member has used it, and it does not fit the spec", a.Name)
+		"PVC %s was deleted: it never had a volume, and it does not fit the spec", a.Name)
 	return nil
 }
 

@@ -63,6 +63,7 @@ type MetadataQuorumReconciler struct {
 	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
 	zones         nodeZones
 	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
+	unused        sync.Map // since when each of the quorum's pending PVCs has had no Pod (an unusedClaims)
 	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)
 
 	poller        *poller
@@ -71,10 +72,10 @@ type MetadataQuorumReconciler struct {
 }
 
 // The operator has no permission to write the spec of its own custom resources. It reads Nodes and
-// PersistentVolumes to detect a disk that was lost with its node, and events to explain why a Pod does
-// not start; it also runs without those permissions. It needs delete on every kind that it adopts,
-// because clusters that protect owner references, such as OpenShift, require that permission for
-// setting one.
+// PersistentVolumes to detect a disk that was lost with its node or a PVC that is being bound, and events
+// to explain why a Pod does not start; it also runs without those permissions. It needs delete on every
+// kind that it adopts, because clusters that protect owner references, such as OpenShift, require that
+// permission for setting one.
 //
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums,verbs=get;list;watch
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums/status,verbs=update
@@ -83,7 +84,7 @@ type MetadataQuorumReconciler struct {
 // +kubebuilder:rbac:groups="",resources=persistentvolumeclaims,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups="",resources=configmaps,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups="",resources=services;serviceaccounts,verbs=get;list;watch;create;patch;delete
-// +kubebuilder:rbac:groups="",resources=persistentvolumes,verbs=get
+// +kubebuilder:rbac:groups="",resources=persistentvolumes,verbs=get;list
 // +kubebuilder:rbac:groups="",resources=nodes,verbs=list
 // +kubebuilder:rbac:groups=policy,resources=poddisruptionbudgets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=apps,resources=controllerrevisions,verbs=get;list;watch;create;patch;delete
@@ -184,6 +185,7 @@ func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
 	r.acted.Delete(key)
 	r.down.Delete(key)
 	r.secrets.Delete(key)
+	r.unused.Delete(key)
 	r.warnings.Delete(key)
 }
 

@@ -37,7 +37,6 @@ type scope struct {
 	outside   outside
 	revisions []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
 	targets   []Target                    // members that have an address
-	volumes   map[string]string           // PersistentVolume names by PVC name
 	handoff   *status.Handoff             // the member's report from which obs.Handoff was derived
 	answers   []*status.Member
 	mounting  []int32   // members whose Pods mount their Secrets
@@ -96,7 +95,7 @@ func (s *scope) member(nodeID int32) (Target, bool) {
 // observe makes all reads of a reconcile, from the cache or from the API server. Members that do not
 // respond are part of the observation, not an error.
 func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.MetadataQuorum, cached bool) (*scope, error) {
-	s := &scope{mq: mq, volumes: map[string]string{}, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
+	s := &scope{mq: mq, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
 	if cached {
 		s.from = r.Client
 	}
@@ -115,6 +114,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeExternal,       // needs the list of members
 		r.observeRecoveries,     // needs to know whether there is a leader
 		r.observeShared,         // needs the voter set, for the PDB
+		r.observeBindings,       // runs last, because a PV can be bound at any time
 	} {
 		if err := read(ctx, s); err != nil {
 			return s, err
@@ -177,8 +177,9 @@ const (
 // --cascade=orphan or a restore from a backup.
 func ownership(mq *v1alpha1.MetadataQuorum, obj metav1.Object) owner {
 	ref := metav1.GetControllerOf(obj)
+	labelled := obj.GetLabels()[v1alpha1.LabelQuorum] == mq.Name && (isClaim(obj) || resources.Labelled(mq, obj))
 	switch {
-	case ref == nil && obj.GetLabels()[v1alpha1.LabelQuorum] == mq.Name && (isClaim(obj) || resources.Labelled(mq, obj)):
+	case ref == nil && labelled:
 		return ours
 	case ref == nil:
 		return others
@@ -281,7 +282,6 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 		}
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
 		s.obs.Claims = append(s.obs.Claims, c)
-		s.volumes[pvc.Name] = pvc.Spec.VolumeName
 	}
 	slices.SortFunc(s.obs.Claims, func(a, b plan.Claim) int {
 		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Name, b.Name))
@@ -348,6 +348,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	if err := r.observeSecurity(ctx, s); err != nil { // it may mark more Pods as outdated
 		return err
 	}
+	r.observeUnusedClaims(s, pods)
 	r.observePinnedNodes(ctx, s)
 	r.observeWarnings(ctx, s)
 	return nil

@@ -65,15 +65,19 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 		ClaimUID: types.UID(pod.Annotations[v1alpha1.AnnotationClaimUID]),
 		Revision: pod.Annotations[v1alpha1.AnnotationRevision],
 		Phase:    pod.Status.Phase, Created: pod.CreationTimestamp.Time, Terminating: pod.DeletionTimestamp != nil,
-		Token: token(pod), Message: exitMessage(pod), Hash: pod.Annotations[resources.AnnotationHash],
+		Hash: pod.Annotations[resources.AnnotationHash],
 	}
+	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	p.Placed = pod.Spec.NodeName != "" && !ended
 	p.Problem, p.Detail = problem(pod)
-	if c := containerStatus(pod); c != nil && c.State.Terminated != nil {
-		p.Finished = c.State.Terminated.FinishedAt.Time
-		// An injected sidecar may keep the Pod running, so use the container's exit code.
-		p.Phase = corev1.PodSucceeded
-		if c.State.Terminated.ExitCode != 0 {
-			p.Phase = corev1.PodFailed
+	// A restart policy or an injected sidecar may keep the Pod running, so use the container's last exit.
+	if exit := lastTermination(pod); exit != nil {
+		p.Finished = exit.FinishedAt.Time
+		p.Token, p.Message = splitToken(exit.Message)
+		p.Message = shortNote(resources.HideCredentials(p.Message))
+		p.Phase = corev1.PodFailed
+		if exit.ExitCode == 0 {
+			p.Phase, p.Problem, p.Detail = corev1.PodSucceeded, "", ""
 		}
 	}
 	if p.Phase == corev1.PodFailed && p.Finished.IsZero() {
@@ -81,6 +85,15 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 		p.Finished = p.Created
 	}
 	return p
+}
+
+// lastTermination returns the most recent exit of the member's container, or nil.
+func lastTermination(pod *corev1.Pod) *corev1.ContainerStateTerminated {
+	c := containerStatus(pod)
+	if c == nil {
+		return nil
+	}
+	return cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
 }
 
 // rejected reports whether the Pod failed before its member ran. It cannot rely on status.reason: the
@@ -206,10 +219,18 @@ func terminationMessage(pod *corev1.Pod) string {
 
 // token returns the error code of the last termination message, or "".
 func token(pod *corev1.Pod) string {
-	word, _, _ := strings.Cut(strings.TrimSpace(terminationMessage(pod)), " ")
-	word = strings.TrimRight(word, ":\n")
-	if !tokenPattern.MatchString(word) {
-		return ""
+	code, _ := splitToken(terminationMessage(pod))
+	return code
+}
+
+// splitToken splits a termination message into its error code, or "", and the rest. A message that the kubelet took
+// from the container's log begins with the program's name.
+func splitToken(message string) (code, rest string) {
+	message = strings.TrimPrefix(strings.TrimSpace(message), "quorum: ")
+	code, rest, _ = strings.Cut(message, " ")
+	code = strings.TrimRight(code, ":\n")
+	if !tokenPattern.MatchString(code) {
+		return "", message
 	}
-	return word
+	return code, rest
 }

@@ -21,3 +21,32 @@ func TestFormatEndsThoughASidecarRunsOn(t *testing.T) {
 		}
 	}
 }
+
+// The kubelet restarts the container of a format Pod that keeps its place.
+func TestAFormatPodIsJudgedByItsLastExit(t *testing.T) {
+	const foreign = "CLUSTER_ID_MISMATCH: /data belongs to cluster x"
+	runs := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	backsOff := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
+	for name, c := range map[string]struct {
+		state corev1.ContainerState
+		last  corev1.ContainerStateTerminated
+		want  string
+	}{
+		"between two runs":       {state: backsOff, want: "Succeeded"},
+		"during the next run":    {state: runs, want: "Succeeded"},
+		"failed, and runs again": {runs, corev1.ContainerStateTerminated{ExitCode: 1, Message: foreign}, "Failed " + foreign},
+		"an old release's log":   {runs, corev1.ContainerStateTerminated{ExitCode: 1, Message: "quorum: " + foreign + "\n"}, "Failed " + foreign},
+	} {
+		pod := corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
+			{Name: "quorum", State: c.state, LastTerminationState: corev1.ContainerState{Terminated: &c.last}},
+		}}}
+		p := formatPodFact(&pod, 0)
+		got := string(p.Phase) + p.Problem
+		if p.Token != "" {
+			got += " " + p.Token + ": " + p.Message
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

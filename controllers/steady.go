@@ -79,7 +79,10 @@ func (p *poller) unchanged(last poll) bool {
 // healthy reports whether the responses, of which none is missing, show a leader whose members and backup keep up.
 func (p poll) healthy() bool {
 	leader := leaderOf(p.responses)
-	if leader == nil || !leader.Ready || leader.Disk.BelowReserve || leader.Disk.Corruption != nil {
+	if leader == nil || !leader.Ready {
+		return false
+	}
+	if leader.Disk.BelowReserve || leader.Disk.Corruption != nil || atDataLimit(leader) {
 		return false
 	}
 	if p.backup != nil && p.backup.Reason != status.BackupCurrent {

@@ -81,6 +81,9 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 		VotersOffset: leader.VotersOffset, VotersCommitted: leader.VotersCommitted || leader.VotersOffset < 0,
 		ChangesVoters: slices.Contains(leader.Features, status.FeatureVoters),
 	}
+	if atDataLimit(leader) {
+		v.DataLimit = leader.Disk.DataLimitBytes
+	}
 	if c := leader.VoterChange; c != nil {
 		v.Change = &plan.VoterChange{Kind: c.Kind, NodeID: -1}
 		if c.Voter != nil {
@@ -91,11 +94,17 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 		isVoter := slices.ContainsFunc(leader.Voters, func(r status.Replica) bool {
 			return r.NodeID == m.NodeID && r.DirectoryID == m.DirectoryID
 		})
-		if isVoter && m.Leader != nil && m.Leader.NodeID == leader.NodeID && m.Leader.Epoch == leader.Epoch {
+		follows := m.Leader != nil && m.Leader.NodeID == leader.NodeID && m.Leader.Epoch == leader.Epoch
+		if isVoter && follows {
 			v.ConfirmedBy++
 		}
 	}
 	return v
+}
+
+// atDataLimit reports whether a leader accepts only tombstones.
+func atDataLimit(leader *status.Member) bool {
+	return leader.Disk.DataLimitBytes > 0 && leader.Disk.DataBytes > leader.Disk.DataLimitBytes
 }
 
 // leaderOf returns the response of the leader with the highest epoch.

@@ -23,8 +23,8 @@ func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *sc
 		concerned := slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool {
 			return p.Claim == c.Name && (p.Problem == corev1.PodReasonUnschedulable || plan.Outdated(s.obs, p))
 		})
-		if volume := s.volumes[c.Name]; concerned && volume != "" {
-			c.PinnedTo = r.pinnedTo(ctx, volume)
+		if concerned && c.VolumeName != "" {
+			c.PinnedTo = r.pinnedTo(ctx, c.VolumeName)
 		}
 	}
 }

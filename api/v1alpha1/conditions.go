@@ -143,6 +143,11 @@ const (
 	ReasonIdentityConflict = "IdentityConflict"
 	// ReasonClaimsMissing: no PVCs exist for the cluster that spec.clusterID names.
 	ReasonClaimsMissing = "ClaimsMissing"
+	// ReasonClaimOutdated: a pending PVC was created for another spec, and the operator cannot be sure that
+	// deleting it erases no volume.
+	ReasonClaimOutdated = "ClaimOutdated"
+	// ReasonDataLimitReached: the data has reached its limit, so the leader accepts only tombstones.
+	ReasonDataLimitReached = "DataLimitReached"
 	// ReasonMajorityLost: a majority of the voters lost their disks. It is also a reason of
 	// QuorumAvailable=False.
 	ReasonMajorityLost = "MajorityLost"
@@ -290,7 +295,7 @@ const (
 	AnnotationAcceptRestored = "kraft-operator.io/accept-restored"
 	// AnnotationParked on a retained PVC says why and when it was retained. A "scaled" PVC is subject to
 	// storage.whenScaled, and an observer's is reused on scale-up. The operator never deletes a "replaced"
-	// PVC that has a volume. Version 0.1.0 wrote "true" on the PVCs of removed observers.
+	// or "unused" PVC that has a volume. Version 0.1.0 wrote "true" on the PVCs of removed observers.
 	AnnotationParked = "kraft-operator.io/parked"
 	// AnnotationSeal on the identity ConfigMap lists the UIDs of the initial PVCs, as JSON. It is set
 	// before the first member starts.

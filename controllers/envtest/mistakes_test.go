@@ -2,6 +2,8 @@ package envtest_test
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -64,6 +66,37 @@ var _ = Describe("A corrected spec", long, func() {
 		Consistently(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(BeEmpty())
 	}, SpecTimeout(4*time.Minute), slow)
 
+	It("keeps a pending PVC while a PV claims it", func(ctx SpecContext) {
+		b := newQuorum().voters(1)
+		b.Namespace = newNamespace(ctx)
+		b.Spec.Storage = &v1alpha1.StorageSpec{StorageClassName: new(podrunner.MissingClass)}
+		operatorTime := &clock{}
+		startOperator(ctx, b.Namespace, withClock(operatorTime))
+		mq := b.create(ctx)
+		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
+		pvc := slices.Collect(maps.Values(claimsOf(ctx, mq)))[0]
+		pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: mq.Namespace}, Spec: corev1.PersistentVolumeSpec{
+			Capacity: pvc.Spec.Resources.Requests, AccessModes: pvc.Spec.AccessModes,
+			PersistentVolumeSource: corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/data"}},
+			ClaimRef:               &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name, UID: pvc.UID},
+		}}
+		Expect(c.Create(ctx, pv)).To(Succeed())
+
+		Expect(patchSpec(ctx, mq, `storage: {storageClassName: null}`)).To(Succeed())
+		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
+		Eventually(func() bool {
+			operatorTime.forward(time.Second)
+			return meta.IsStatusConditionTrue(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionStalled)
+		}).WithContext(ctx).Should(BeTrue())
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonClaimOutdated)).To(And(ContainSubstring("kubectl patch pv "+pv.Name), ContainSubstring("Retain")))
+		Expect(claimsOf(ctx, mq)[pvc.Name].UID).To(Equal(pvc.UID))
+
+		By("leaving only the claimRef of an earlier PVC with that name")
+		pv.Spec.ClaimRef.UID = "earlier"
+		Expect(c.Update(ctx, pv)).To(Succeed())
+		expectCurrent(ctx, mq)
+	}, SpecTimeout(3*time.Minute))
+
 	It("restores into a larger volume after the first one was too small", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
@@ -84,8 +117,13 @@ var _ = Describe("A corrected spec", long, func() {
 		clone := b.create(ctx)
 		Expect(expectStalled(ctx, clone, v1alpha1.ReasonRestoreFailed)).To(ContainSubstring("spec.storage"))
 
-		runner.FillDisk(restorePod, false)
 		Expect(patchSpec(ctx, clone, `storage: {size: 2Gi}`)).To(Succeed()) // without a StorageClass, no PVC can be expanded
+		for name, pvc := range claimsOf(ctx, clone) {
+			Eventually(func() string { return expectStalled(ctx, clone, v1alpha1.ReasonRestoreFailed) }).WithContext(ctx).Should(And(
+				ContainSubstring("keeps its size 1Gi instead of 2Gi"), ContainSubstring("kubectl delete pvc -n %s %s", ns, name)))
+			runner.FillDisk(restorePod, false)
+			Expect(c.Delete(ctx, &pvc)).To(Succeed())
+		}
 		expectCurrent(ctx, clone)
 		Expect(claimsOf(ctx, clone)).To(HaveLen(1))
 		for _, pvc := range claimsOf(ctx, clone) {

@@ -45,6 +45,7 @@ var _ = Describe("Volumes", func() {
 			g.Expect(stalled).NotTo(BeNil())
 			g.Expect(stalled.Reason).To(Equal(v1alpha1.ReasonVolumeNotGrown))
 			g.Expect(stalled.Message).To(ContainSubstring("the storageclass that provisions the pvc must support resize"))
+			g.Expect(stalled.Message).To(ContainSubstring("replace the PVCs one at a time"))
 		})
 
 		By("allowing expansion in the StorageClass, under an exhausted quota")

@@ -144,12 +144,20 @@ type (
 		UID    types.UID
 		NodeID int32
 	}
-	// DiscardClaim deletes a PVC on which no member has run. Binding or marking the PVC changes its
-	// ResourceVersion, so a delayed request cannot delete data.
+	// DiscardClaim deletes a PVC that has never had a volume. Binding the PVC changes its ResourceVersion,
+	// so a delayed request fails.
 	DiscardClaim struct {
 		Name            string
 		UID             types.UID
 		ResourceVersion string
+	}
+	// ReplanClaim writes a reduced first voter set to a PVC of a quorum that has not started.
+	ReplanClaim struct {
+		Name            string
+		UID             types.UID
+		ResourceVersion string
+		Initial         []InitialVoter
+		Park            bool // the set lacks this PVC's voter, so park the PVC as unused
 	}
 	// RecordFormatted annotates a PVC with its own UID, to record that it holds a voter's disk and
 	// must never be formatted again.

@@ -33,7 +33,7 @@ func TestBootstrap(t *testing.T) {
 	}
 	succeeded := func(p *FormatPod) { p.Phase = "Succeeded" }
 	own := rebuilt()
-	own.ClusterID = fresh3.ClusterID
+	own.ClusterID, own.Baseline = fresh3.ClusterID, fresh3.Baseline
 	bare := func(changes ...change) Observation {
 		return build(3, 0, append([]change{noPod(0, 1, 2), noView}, changes...)...)
 	}
@@ -79,6 +79,22 @@ func TestBootstrap(t *testing.T) {
 				CreateFormatPod{1, "c1", "u-c1", newRevision, "cluster", plan3()},
 				CreateFormatPod{2, "c2", "u-c2", newRevision, "cluster", plan3()},
 			},
+		},
+		"a voter that has a volume gets its place before the others": {
+			o:      bare(unsealed, unformatted(0, 1, 2), onlyVolume(2)),
+			reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateFormatPod{2, "c2", "u-c2", newRevision, "cluster", plan3()}},
+		},
+		"and keeps it while its format fails": {
+			o: bare(unsealed, unformatted(0, 1, 2), onlyVolume(2), formatPod(func(*FormatPod) {}, 0),
+				formatPod(func(p *FormatPod) { p.Phase, p.Placed, p.Finished = "Failed", true, now.Add(-time.Minute) }, 2)),
+			reason: v1alpha1.ReasonFormatFailed, stalled: true, actions: []Action{CreateFormatPod{1, "c1", "u-c1", newRevision, "cluster", plan3()}},
+		},
+		"a voter that is being dropped is parked, and does not start": {
+			o: bare(unsealed, unformatted(0, 1, 2), want(func(w *Want) { w.Voters = 1 }), noClaim(1), func(o *Observation) {
+				o.Identity.Voters, o.Identity.Baseline = plan3()[:1], &Baseline{Spec: 1, Set: 1}
+				o.Claims[0].Initial = plan3()[:1]
+			}),
+			reason: v1alpha1.ReasonBootstrapping, actions: []Action{ReplanClaim{"c2", "u-c2", "", plan3()[:1], true}},
 		},
 		"not before the revision is stored": {
 			o:      bare(unsealed, unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision} }),
@@ -190,6 +206,14 @@ func TestBootstrap(t *testing.T) {
 			reason: v1alpha1.ReasonInvalidTemplate, stalled: true,
 		},
 	})
+}
+
+// onlyVolume leaves the PVCs of all other voters pending.
+func onlyVolume(id int32) change {
+	return func(o *Observation) {
+		claims(func(c *Claim) { c.Pending, c.Request = true, o.Want.StorageRequest() }, 0, 1, 2)(o)
+		claims(func(c *Claim) { c.Pending, c.Volume = false, 1<<30 }, id)(o)
+	}
 }
 
 // laterDisks gives every voter a PVC other than its initial one.

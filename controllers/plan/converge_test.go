@@ -20,13 +20,14 @@ import (
 func (m *model) reconcile(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
+	m.checkAdvice(s.Message)
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)
 		}
 	}
 	m.memory = Remember(o)
-	m.memory.Bootstrapped = m.memory.Bootstrapped || Bootstrapped(o)
+	m.memory.Bootstrapped = m.memory.Bootstrapped || (o.View != nil && o.View.Committed)
 	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader, the PDB only becomes stricter
 		m.budget = stay
 	}

@@ -14,7 +14,7 @@ import (
 // The restart is safe: the follower stores nothing anyway, and the other voters can keep or elect a
 // leader, because a voter with a full disk still votes.
 func replaceDiskFullVoter(o Observation) (Step, bool) {
-	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, member{id: noNodeID}) || !agreed(o) || gateOneAtATime(o, voterSet(o)).Reason != "" {
+	if !revisionUsable(o) || !agreed(o) || gateOneAtATime(o, voterSet(o)).Reason != "" {
 		return Step{}, false
 	}
 	vs := voterSet(o)
@@ -31,12 +31,13 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 		if m.pod.Running && reason == "" {
 			able++
 		}
+		runsWithFullDisk := m.pod.Running && reason != ""
 		switch {
 		case !o.outdated(m.pod):
 			if reason != "" || !o.caughtUp(m) {
 				return Step{}, false // the new revision has not helped this voter, or not yet
 			}
-		case m.pod.Running && reason != "" && m.id != o.View.Leader && gateClaim(o, m).Reason == "":
+		case runsWithFullDisk && m.id != o.View.Leader && gateClaim(o, m).Reason == "":
 			next = &m
 		}
 	}
@@ -47,9 +48,26 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 		fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
 }
 
+// revisionUsable reports whether the wanted revision is valid and stored, and has broken no member.
+func revisionUsable(o Observation) bool {
+	return o.Revision.Invalid == "" && replaceable(o) && !failing(o, member{id: noNodeID})
+}
+
 // agreed reports whether the members' status is recent, and shows either a leader that a majority
 // confirms or no leader at all.
 func agreed(o Observation) bool {
 	v := o.View
-	return v != nil && o.Now.Sub(v.At) <= MaxViewAge && (v.Leader < 0 || int(v.ConfirmedBy) >= majority(o))
+	if v == nil || o.Now.Sub(v.At) > MaxViewAge {
+		return false
+	}
+	return v.Leader < 0 || int(v.ConfirmedBy) >= majority(o)
+}
+
+// dataLimit reports that the leader rejects values, because the data has reached its limit.
+func dataLimit(o Observation) (Step, bool) {
+	if o.View.DataLimit == 0 {
+		return Step{}, false
+	}
+	return stall(v1alpha1.ReasonDataLimitReached, "the data has reached its limit of %d MiB, so the leader accepts only tombstones; "+
+		"delete keys, or raise storage.size", o.View.DataLimit>>20)
 }

@@ -9,8 +9,8 @@
 // # Routine actions
 //
 // Once the identity record exists, every step maintains the shared objects, revisions, owner
-// references, PVC sizes and the number of observers, and creates missing Pods. These actions do not
-// depend on the rules, and never stop a running voter.
+// references, PVC sizes and the number of observers, and creates missing Pods. It also replaces pending
+// PVCs of a corrected spec (discard.go). These actions do not depend on the rules, and never stop a running voter.
 //
 // # Rules
 //
@@ -37,6 +37,7 @@
 //	cordonedNode            the rollout has skipped a member on a cordoned node
 //	growing                 a volume is being expanded
 //	settle                  a member is not ready, not caught up, or has just started
+//	dataLimit               the leader accepts only tombstones
 //	migrating               PVCs remain that storage.migrate has to replace
 //	externalPending         a load balancer or route is not ready
 //	notRestored             spec.restore names a point that the existing data is not from
@@ -56,8 +57,8 @@
 //     the same requests and placement.
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
-// Reading order: observation.go, action.go, plan.go, members.go, bootstrap.go, correct.go, rollout.go,
-// gates.go, repair.go, observers.go, voters.go, replace.go, recover.go.
+// Reading order: observation.go, action.go, plan.go, members.go, stage.go, bootstrap.go, discard.go,
+// rollout.go, gates.go, repair.go, observers.go, voters.go, replace.go, recover.go.
 //
 // This package is not a public API: it may change with any release.
 package plan

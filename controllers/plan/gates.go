@@ -133,7 +133,10 @@ func stuckTerminating(p *Pod) Refusal {
 
 // handoffRunning reports whether a handoff is running in the current epoch.
 func (o Observation) handoffRunning() bool {
-	return o.Handoff != nil && o.Handoff.Running && (o.View == nil || o.Handoff.FromEpoch == o.View.Epoch)
+	if o.Handoff == nil || !o.Handoff.Running {
+		return false
+	}
+	return o.View == nil || o.Handoff.FromEpoch == o.View.Epoch
 }
 
 // gatePrevious requires that every updated member has been ready and caught up for minReadySeconds
@@ -195,7 +198,8 @@ func canaries(o Observation) []member {
 		if p == nil {
 			return o.lacksCapacity(m)
 		}
-		return o.onLostNode(p) || p.Silent || (!p.Terminating && (o.outdated(p) || o.lacksCapacity(m)))
+		doesNotTry := !p.Terminating && (o.outdated(p) || o.lacksCapacity(m))
+		return o.unreachable(p) || doesNotTry
 	})
 }
 
@@ -215,7 +219,7 @@ func settled(o Observation, m member) Refusal {
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name,
 			parenthesis(why), rejectedRetry)}
 	case !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
-		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", p.Name, why)}
+		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s%s", p.Name, why, o.foreignMemberAdvice(m))}
 	case !p.Ready && unready > o.Want.MemberTimeout:
 		// Point the user to the Pod's events, because the operator may lack permission to read them.
 		return Refusal{

@@ -136,18 +136,28 @@ func observerSlots(o Observation) []*Claim {
 	return slots
 }
 
-// mayRun reports whether the member may start. An initial voter must wait until its PVC is recorded as
-// formatted, or it would generate a directory ID other than the planned one.
+// mayRun reports whether the member may start. None may before the seal, not even a voter that replan is dropping.
+// An initial voter must also wait until its PVC is recorded as formatted, or it would generate a directory ID other
+// than the planned one.
 func (m member) mayRun(o Observation) bool {
+	if !o.Identity.Sealed {
+		return false
+	}
 	if m.initial == nil || m.claim.Name != m.initial.Claim {
 		return true
 	}
-	return o.Identity.Sealed && m.claim.UID == m.initial.ClaimUID && m.claim.FormattedFor == m.claim.UID
+	return m.claim.UID == m.initial.ClaimUID && m.claim.FormattedFor == m.claim.UID
 }
 
 // missing reports whether the member has no Pod and one can be created.
 func (m member) missing(o Observation) bool {
-	return m.pod == nil && m.claim != nil && !m.claim.Deleting && !m.claim.changing() && !o.formatting(m.claim.Name) && m.mayRun(o)
+	c := m.claim
+	if m.pod != nil || c == nil {
+		return false
+	}
+	goingAway := c.Deleting || o.unwanted(c)
+	beingPrepared := c.changing() || o.formatting(c.Name)
+	return !goingAway && !beingPrepared && m.mayRun(o)
 }
 
 func (o Observation) pod(id int32) *Pod { return podOf(o.Pods, id) }
@@ -228,8 +238,12 @@ const noNodeID int32 = -1
 // suggests that member next would fail with this revision too.
 func failing(o Observation, next member) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
-		if m.id == next.id || m.pod == nil || !next.observer && o.unplacedObserver(m) {
+		irrelevant := !next.observer && o.unplacedObserver(m)
+		if m.id == next.id || m.pod == nil || irrelevant {
 			return false
+		}
+		if m.pod.Token == foreignData && o.entry(m.id) == nil {
+			return false // a new member has bound another cluster's volume, which says nothing about the revision
 		}
 		return m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.unschedulableAnyway(m.pod)
 	})
@@ -243,7 +257,8 @@ func (p *Pod) unplaced() bool {
 // unplacedObserver reports whether m is an observer that lacks a node or quota, while the voters'
 // scheduling requirements are unchanged. Its failure then predicts nothing for voters.
 func (o Observation) unplacedObserver(m member) bool {
-	return m.observer && (o.overQuota(m) || m.pod != nil && m.pod.unplaced()) && o.Revision.VotersPlacedAlike
+	lacksRoom := o.overQuota(m) || (m.pod != nil && m.pod.unplaced())
+	return m.observer && lacksRoom && o.Revision.VotersPlacedAlike
 }
 
 // overQuota reports whether m is not in the voter set and has no Pod because a ResourceQuota rejected
@@ -302,13 +317,14 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 		return false
 	}
 	c := o.claim(p.Claim)
-	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || c != nil && c.PinnedTo.Gone
+	volumeNodeGone := c != nil && c.PinnedTo.Gone
+	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || volumeNodeGone
 }
 
 // runs reports whether any member runs the wanted revision.
 func runs(o Observation) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
-		return m.pod != nil && m.pod.Revision == o.Revision.Name && m.pod.Running && !m.pod.Terminating
+		return m.pod.keepsRunning() && m.pod.Revision == o.Revision.Name
 	})
 }
 
@@ -316,7 +332,7 @@ func runs(o Observation) bool {
 // ready during an election.
 func serves(o Observation, revision string) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
-		return m.pod != nil && m.pod.Revision == revision && m.pod.Running && !m.pod.Terminating
+		return m.pod.keepsRunning() && m.pod.Revision == revision
 	})
 }
 
@@ -329,6 +345,18 @@ func accountExists(o Observation) bool {
 		return s.Kind == KindServiceAccount && s.State == SharedAbsent
 	})
 }
+
+// stays reports whether the Pod exists and is not being deleted.
+func (p *Pod) stays() bool { return p != nil && !p.Terminating }
+
+// keepsRunning reports whether the member's container runs, and is not being stopped.
+func (p *Pod) keepsRunning() bool { return p.stays() && p.Running }
+
+// unreachable reports whether the Pod's node does not respond, so that the Pod cannot be removed.
+func (o Observation) unreachable(p *Pod) bool { return p.Silent || o.onLostNode(p) }
+
+// claimDeleting reports whether the member's disk would be deleted with its Pod.
+func (m member) claimDeleting() bool { return m.claim != nil && m.claim.Deleting }
 
 // ended reports whether the Pod has terminated and will not run again.
 func (p *Pod) ended() bool { return p.Phase == corev1.PodFailed || p.Phase == corev1.PodSucceeded }
@@ -360,7 +388,7 @@ func fresher(a, b Progress) bool {
 // from before the member's last restart does not count.
 func (o Observation) caughtUp(m member) bool {
 	p, _, ok := o.progress(m.id)
-	return ok && m.pod != nil && !m.pod.Terminating && m.pod.Running && o.current(m, p)
+	return ok && m.pod.keepsRunning() && o.current(m, p)
 }
 
 // current reports whether progress p shows that the member's current process has caught up recently.

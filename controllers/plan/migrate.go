@@ -18,7 +18,7 @@ import (
 func mismatchedClaims(o Observation) []string {
 	var names []string
 	for _, m := range members(o) {
-		if o.mismatched(m) && !o.disposable(*m.claim) { // a disposable PVC is recreated without a migration
+		if o.mismatched(m) && !m.claim.neverBound() { // a PVC without a volume is recreated without a migration
 			names = append(names, m.claim.Name)
 		}
 	}
@@ -50,8 +50,10 @@ func migratingVoter(o Observation) *member {
 func previousVoterRemains(o Observation) bool {
 	return slices.ContainsFunc(o.Claims, func(c Claim) bool {
 		p := o.pod(c.NodeID)
-		inUse := !c.Parked || p != nil && p.Claim == c.Name && !p.Silent && !o.onLostNode(p)
-		return c.NodeID < v1alpha1.FirstObserverID && o.entry(c.NodeID) == nil && inUse && !o.Want.Matches(c)
+		mounted := p != nil && p.Claim == c.Name && !o.unreachable(p)
+		inUse := !c.Parked || mounted
+		outsideVoterSet := c.NodeID < v1alpha1.FirstObserverID && o.entry(c.NodeID) == nil
+		return outsideVoterSet && inUse && !o.Want.Matches(c)
 	})
 }
 

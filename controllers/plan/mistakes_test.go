@@ -19,15 +19,16 @@ import (
 
 // What the model's cluster cannot provide, and what its backup needs.
 const (
-	noSuchMode   = "unsupported"
-	noSuchBackup = "typo"
-	noSuchZone   = 2
-	tooLarge     = 1 << 50
-	backupSize   = 2 << 30
+	noSuchMode         = "unsupported"
+	noSuchBackup       = "typo"
+	noSuchZone         = 2
+	zoneWithoutVolumes = 3
+	tooLarge           = 1 << 50
+	backupSize         = 2 << 30
 )
 
-// TestMistakeHistories checks that a right spec is enough after any number of wrong ones, and that the
-// quorum then never starts again once its disks are gone.
+// TestMistakeHistories checks that a right spec and the operator's advice are enough after any number of
+// wrong specs, and that the quorum then never starts again once its disks are gone.
 func TestMistakeHistories(t *testing.T) {
 	failed := 0
 	for i := range *histories {
@@ -41,19 +42,6 @@ func TestMistakeHistories(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 starts four of five voters, and the volume of the fifth is in the wrong zone.
-func TestAMisplacedVoterOfAStartedQuorumIsReplacedAsAdvised(t *testing.T) {
-	advised := false
-	failure := playMistakes(7474, func(o Observation) Step {
-		s := Next(o)
-		advised = advised || strings.Contains(s.Message, "To give it a new volume")
-		return s
-	})
-	if failure != "" || !advised {
-		t.Errorf("advised: %v; %s", advised, failure)
-	}
-}
-
 // Each planted bug hides a fact from the planner, or drops a precondition.
 func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
 	blind := func(hide change) func(Observation) Step {
@@ -64,6 +52,8 @@ func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
 			return Next(o)
 		}
 	}
+	// The search for a rare bug starts at the history that found it last, to save time.
+	first := map[string]uint64{"the scheduler is not waited for": 708, "a reduced quorum keeps the members' image": 256, "the PVs are not checked": 154}
 	for _, bug := range []struct {
 		name, failure string
 		plan          func(Observation) Step
@@ -77,20 +67,41 @@ func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
 			o.Memory.Bootstrapped = false
 			return Next(o)
 		}},
-		{"PVCs are never recreated", "not up to date", blind(claims(func(c *Claim) { c.PreBound = true }, 0))},
+		{"PVCs are never recreated", "not up to date", blind(claims(func(c *Claim) { c.UnusedSince = time.Time{} }, 0))},
 		{"the volume's zone is ignored", "not up to date", blind(func(o *Observation) {
 			for i := range o.Claims {
 				o.Claims[i].Revision = o.Revision.Name
 			}
 		})},
-		{"a finished restore is ignored", "a finished restore", blind(func(o *Observation) {
-			if !o.Identity.Sealed && len(o.Claims) == 1 && o.storageCorrected(o.Claims[0]) {
-				o.FormatPods = slices.DeleteFunc(o.FormatPods, func(p FormatPod) bool { return p.Phase == corev1.PodSucceeded })
+		{"bound PVCs are recreated before the first start, as in 0.4.0", "the operator erases", func(o Observation) Step {
+			s := Next(o)
+			for _, c := range o.Claims {
+				if NeverStarted(o) && !c.Pending && o.Want.misfit(c) != "" {
+					s.Actions = append(s.Actions, DiscardClaim{c.Name, c.UID, c.ResourceVersion})
+				}
 			}
-		})},
+			return oneDisruption(s)
+		}},
+		{"the PVs are not checked", "the operator erases", blind(claims(func(c *Claim) { c.Binding = BindingNone }, 0, 1, 2))},
+		{"the scheduler is not waited for", "the operator erases", blind(claims(func(c *Claim) { c.UnusedSince = now.Add(-time.Hour) }, 0, 1, 2))},
+		{"every volume counts as new", "the advice erases", blind(claims(func(c *Claim) { c.Provisioned = true }, 0, 1, 2))},
+		{"a reduced quorum keeps the members' image", "on its disk", func(o Observation) Step {
+			s := Next(o)
+			for i, a := range s.Actions {
+				if pod, ok := a.(CreateFormatPod); ok {
+					pod.Initial = slices.Clone(pod.Initial)
+					for i := range pod.Initial {
+						pod.Initial[i].Reformat = false
+					}
+					s.Actions[i] = pod
+				}
+			}
+			return s
+		}},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
-			for seed := range uint64(3000) {
+			for i := range uint64(3000) {
+				seed := first[bug.name] + i
 				if strings.Contains(playMistakes(seed, bug.plan), bug.failure) && playMistakes(seed, Next) == "" {
 					t.Logf("found by history %d", seed)
 					return
@@ -112,22 +123,25 @@ func playMistakes(seed uint64, plan func(Observation) Step) (failure string) {
 		failure = fmt.Sprintf(format, args...)
 		panic(failure)
 	})
-	startedByRelease := false
+	m.waitsForPods, m.hidesVolumes = random.IntN(2) == 0, random.IntN(4) == 0
+	if random.IntN(2) == 0 {
+		m.addOldVolumes(random)
+	}
+	corrected := false
 	m.plan = func(o Observation) Step {
 		if m.released {
-			s := planAsReleased(o)
-			startedByRelease = startedByRelease || !m.started && slices.ContainsFunc(s.Actions, is[RecordFormatted])
-			return s
+			return planAsReleased(o)
 		}
 		s := plan(o)
-		if startedByRelease {
-			m.deleteMisplacedClaim(s.Message)
+		if corrected && s.Stalled || random.IntN(8) == 0 {
+			m.followAdvice(s.Message)
 		}
 		return s
 	}
 	m.refuses = func(a Action) bool { return is[ResizeClaim](a) && m.want.Size == tooLarge }
 	curable := m.makeMistakes(random)
 	m.correctSpec(random)
+	corrected = true
 	if curable {
 		m.expectReady()
 		m.loseAllDisks(random)
@@ -160,7 +174,7 @@ func (m *model) makeMistakes(random *rand.Rand) (curable bool) {
 			works = random.IntN(4)
 		case 6:
 			curable = curable && !m.leftHalfStarted()
-			m.released = downgrades && !m.released
+			m.released = downgrades && !m.released && !m.replanned // 0.3.0 cannot finish a reduction
 		case 7: // a user deletes a PVC that is pending, or before the seal
 			for _, name := range slices.Sorted(maps.Keys(m.claims)) {
 				c := m.claims[name]
@@ -206,13 +220,6 @@ func (m *model) leftHalfStarted() bool {
 	return present < len(claims[0].Initial) || formatted > 0 && formatted < present
 }
 
-// deleteMisplacedClaim follows the advice for a voter without which release 0.3.0 has started the quorum.
-func (m *model) deleteMisplacedClaim(message string) {
-	if _, command, ok := strings.Cut(message, "To give it a new volume, run: kubectl delete pvc -n "+m.want.Namespace); ok {
-		m.claims[strings.Fields(command)[0]].Deleting = true
-	}
-}
-
 // editSpec changes one field, to a wrong or a right value.
 func (m *model) editSpec(random *rand.Rand) {
 	pick := func(values ...string) string { return values[random.IntN(len(values))] }
@@ -225,7 +232,7 @@ func (m *model) editSpec(random *rand.Rand) {
 		m.want.Size = []int64{tooLarge, backupSize / 2, backupSize}[random.IntN(3)]
 	case 4: // the image and the node selector
 		m.revision = "r-" + string(m.uid())
-		m.zones[m.revision] = random.IntN(3)
+		m.zones[m.revision] = random.IntN(4)
 		m.bad[m.revision] = m.zones[m.revision] != 0 || random.IntN(2) == 0
 	case 5:
 		if m.want.Restore != nil || random.IntN(2) == 0 {
@@ -249,11 +256,15 @@ func (m *model) correctSpec(random *rand.Rand) {
 
 func (m *model) expectReady() {
 	m.settle(1200)
+	for range 2 * bindingGrace / time.Second { // parked PVCs do not keep the quorum from being up to date
+		m.reconcile(everything)
+	}
 	if len(m.liveVoters()) != m.wanted() || len(m.pods) != m.wanted()+int(m.want.Observers) || len(m.formatPods) > 0 {
 		m.fail("want %d voters and %d observers\n%s", m.wanted(), m.want.Observers, m)
 	}
 	for _, c := range m.claims {
-		if c.Pending && !c.Deleting {
+		mayStay := c.Parked && (m.hidesVolumes || m.oldVolumeOf(c) != nil)
+		if c.Pending && !c.Deleting && !mayStay {
 			m.fail("PVC %s never got a volume, and is left behind\n%s", c.Name, m)
 		}
 	}
@@ -289,6 +300,9 @@ func (m *model) loseAllDisks(random *rand.Rand) {
 // planAsReleased plans as release 0.3.0 did. It seals the record as soon as all PVCs exist, and never
 // deletes a PVC that has no volume.
 func planAsReleased(o Observation) Step {
+	for i := range o.Claims { // it replaces no PVC
+		o.Claims[i].Request, o.Claims[i].NodeSelected = o.Want.StorageRequest(), false
+	}
 	if o.Identity == nil {
 		return Next(o)
 	}
@@ -299,7 +313,7 @@ func planAsReleased(o Observation) Step {
 		if s, ok = restoring(o); !ok {
 			s, ok = format(o)
 		}
-	case !mayHaveRun(o, *o.Identity) && len(o.Claims) < len(o.Identity.Voters):
+	case !mayHaveRun(o, o.Identity.ClusterID) && len(o.Claims) < len(o.Identity.Voters):
 		s, _ = initialClaims(o)
 	default:
 		s, _ = seal(o)
@@ -321,25 +335,9 @@ func (m *model) createClaim(a CreateClaim) {
 	if !m.released {
 		c.Request, c.Revision = m.want.StorageRequest(), m.revision
 	}
-	c.Pending = c.Class == noSuchClass || c.Mode == noSuchMode || c.Asked >= tooLarge
-	if !c.Pending {
-		c.Volume = c.Asked
-	}
+	c.Pending, c.provisionable = true, c.Class != noSuchClass && c.Mode != noSuchMode && c.Asked < tooLarge
 	m.claims[a.Name] = c
-}
-
-// discardClaim checks that the operator deletes no data.
-func (m *model) discardClaim(a DiscardClaim) {
-	c := m.claims[a.Name]
-	switch {
-	case c == nil || c.UID != a.UID || c.ResourceVersion != a.ResourceVersion:
-		return
-	case m.started && c.dir != "":
-		m.fail("PVC %s is deleted, although the quorum has run on it", c.Name)
-	case c == m.restored:
-		m.fail("PVC %s is deleted, although it holds a finished restore", c.Name)
-	}
-	c.Deleting = true
+	m.bind(c)
 }
 
 // changeIdentity checks the preconditions of a write to the identity record.
@@ -364,7 +362,7 @@ func (m *model) schedule(p *FormatPod) bool {
 		p.Detail = "node(s) had volume node affinity conflict"
 	default:
 		c.zone = &zone
-		p.Problem, p.Detail = "", ""
+		p.Problem, p.Detail, p.Placed = "", "", len(c.Initial) > 1
 	}
 	return p.Problem == ""
 }
@@ -381,13 +379,15 @@ func (m *model) restore(p *FormatPod, c *modelClaim) bool {
 	return true
 }
 
-func TestADelayedDeletionSparesAQuorumThatHasStarted(t *testing.T) {
+func TestADelayedDeletionSparesAPVCThatGotAVolume(t *testing.T) {
 	m := newModel(3, 0, t.Fatalf)
+	m.want.Class = noSuchClass
 	before[CreateFormatPod](m)
 	m.want.Class = "fast"
 	delayed := before[DiscardClaim](m)
-	m.want.Class = ""
-	m.settle(300)
+	for _, c := range m.claims {
+		c.provision()
+	}
 	m.arrive(delayed)
 	m.endsWith(0, 0, 1, 2)
 }
@@ -411,7 +411,7 @@ func TestPreBoundPVCsAreNeverDeleted(t *testing.T) {
 	m.want.Class = noSuchClass
 	before[CreateFormatPod](m)
 	users := m.claims[m.identity.Voters[0].Claim]
-	users.PreBound, users.Pending = true, false
+	users.Pending = false
 	m.want.Class, m.want.Voters = "fast", 1
 	m.settle(300)
 	if users.Deleting {
@@ -432,12 +432,29 @@ func TestUnboundPVCsOfADeletedResourceAreNotAdopted(t *testing.T) {
 	}
 }
 
+// withoutVolume turns a new PVC into one that never gets a volume.
+func (c *modelClaim) withoutVolume() {
+	c.Pending, c.provisionable, c.Provisioned, c.VolumeName, c.Volume = true, false, false, "", 0
+}
+
+// Release 0.3.0 starts two of three voters, and the volume of the third is in the wrong zone.
+func TestAMisplacedVoterOfAStartedQuorumIsReplacedAsAdvised(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	m.plan, m.released = planAsReleased, true
+	before[CreateFormatPod](m)
+	m.claims[m.identity.Voters[2].Claim].zone = new(1)
+	m.until("a leader", func(Step) bool { return m.leader >= 0 })
+	m.plan, m.released = Next, false
+	m.followAdvice(m.until("advice", func(s Step) bool { return s.Stalled }).Message)
+	m.endsWith(2, 0, 1, 2)
+}
+
 // Release 0.3.0 started the members whose PVCs were formatted, without waiting for the others.
 func TestAnInitialVoterThatNeverGotAVolumeIsReplaced(t *testing.T) {
 	m := newModel(3, 0, t.Fatalf)
 	m.plan = planAsReleased
 	before[CreateFormatPod](m)
-	m.claims[m.identity.Voters[2].Claim].Pending = true
+	m.claims[m.identity.Voters[2].Claim].withoutVolume()
 	m.until("a leader", func(Step) bool { return m.leader >= 0 })
 	m.plan, m.want.Class = Next, "fast"
 	m.endsWith(2, 0, 1, 2)
@@ -464,7 +481,7 @@ func TestTheMessageNamesTheEventAndTheField(t *testing.T) {
 func TestANewQuorumSaysThatItWaitsForEveryVolume(t *testing.T) {
 	m := newModel(3, 0, t.Fatalf)
 	before[CreateFormatPod](m)
-	m.claims[m.identity.Voters[2].Claim].Pending = true
+	m.claims[m.identity.Voters[2].Claim].withoutVolume()
 	for range 10 {
 		m.reconcile(everything)
 	}

@@ -67,6 +67,12 @@ type model struct {
 	restored *modelClaim    // the PVC on which a restore has finished
 	zones    map[string]int // the zone that each revision's node selector asks for
 	released bool           // the operator is that of release 0.3.0
+
+	volumes      []*oldVolume
+	waitsForPods bool                         // the provisioner creates a volume only for a scheduled Pod
+	hidesVolumes bool                         // the operator may not list PVs
+	formatsFor   map[types.UID][]InitialVoter // the initial voters in each format Pod's arguments
+	replanned    bool                         // the operator has reduced the initial voters
 }
 
 // lateAction is a request that is still in flight.
@@ -91,6 +97,10 @@ type modelClaim struct {
 	full bool
 	late bool // it was created after a member had run
 	zone *int // where its volume is; nil until a format Pod is scheduled
+
+	provisionable bool           // the cluster can create a volume for it
+	foreign       bool           // its volume holds another cluster's data
+	formattedWith []InitialVoter // the initial voters on the disk
 }
 
 type modelPod struct {
@@ -103,6 +113,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 		fail: fail, now: now, revision: "r1", leader: -1,
 		bad: map[string]bool{}, claims: map[string]*modelClaim{}, pods: map[int32]*modelPod{}, formatPods: map[int32]*FormatPod{},
 		shared: map[string]bool{}, cut: map[int32]time.Time{}, zones: map[string]int{}, diskGone: map[string]bool{},
+		formatsFor: map[types.UID][]InitialVoter{},
 	}
 	m.plan = m.twice
 	m.want = build(int(voters), 0).Want
@@ -126,7 +137,7 @@ func (m *model) observe() Observation {
 	}
 	o.Claims, o.Pods = make([]Claim, 0, len(m.claims)), make([]Pod, 0, len(m.pods))
 	for _, c := range m.claims {
-		o.Claims = append(o.Claims, c.Claim)
+		o.Claims = append(o.Claims, m.observeClaim(c))
 	}
 	slices.SortFunc(o.Claims, func(a, b Claim) int { return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Name, b.Name)) })
 	for _, id := range slices.Sorted(maps.Keys(m.pods)) {
@@ -273,6 +284,7 @@ func (m *model) tick() {
 		}
 	}
 	m.recoverDisk()
+	m.bindVolumes()
 	m.kubelet()
 	m.elect()
 	m.replicate()
@@ -294,7 +306,12 @@ func (m *model) kubelet() {
 			p.Node, p.Problem = "n", ""
 		case m.bad[p.Revision] || m.noImage[id]:
 			p.Problem = "ImagePullBackOff"
+		case c.foreign:
+			p.Problem, p.Token = "CrashLoopBackOff", "CLUSTER_ID_MISMATCH"
 		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second:
+			if c.formattedWith != nil && !samePlan(c.formattedWith, c.Initial) {
+				m.fail("voter %d starts with the voters %v on its disk, want %v", id, c.formattedWith, c.Initial)
+			}
 			p.Phase, p.Running, p.Started, p.Problem, p.caughtUp = corev1.PodRunning, true, m.now, "", time.Time{}
 			m.started = true
 			if c.dir == "" { // as `quorum run` on an empty disk
@@ -323,7 +340,17 @@ func (m *model) kubelet() {
 // formatDisk simulates `quorum format` and `quorum restore`. It checks that, once a member has run, no
 // new disk gets an initial directory id: that disk would have forgotten its votes.
 func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
-	planned := c.Initial[id].DirectoryID
+	if c.foreign {
+		p.Phase, p.Finished = corev1.PodFailed, m.now
+		p.Token, p.Message = "CLUSTER_ID_MISMATCH", "/data belongs to cluster earlier"
+		if Restores(m.formatsFor[p.UID]) {
+			p.Token, p.Message = "RESTORE_FAILED", "the directory is not empty: "+p.Token+": "+p.Message
+		}
+		return
+	}
+	voters := m.formatsFor[p.UID]
+	self := voters[slices.IndexFunc(voters, func(v InitialVoter) bool { return v.NodeID == id })]
+	planned := self.DirectoryID
 	if c.dir != "" && c.dir != planned {
 		m.fail("format of PVC %s: it holds directory %s, want none or %s", c.Name, c.dir, planned)
 	}
@@ -333,9 +360,13 @@ func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
 	if c.UID != p.ClaimUID {
 		m.fail("Pod %s formats another PVC than the one that it was created for", p.Name)
 	}
-	if Restores(c.Initial) && !m.restore(p, c) {
+	if Restores(voters) && !m.restore(p, c) {
 		p.Phase, p.Finished = corev1.PodFailed, m.now
 		return
+	}
+	// Only the operator's own image replaces the voters on a formatted disk.
+	if ownImage := self.Reformat || self.Restore; c.dir == "" || (ownImage && reduces(voters, c.formattedWith)) {
+		c.formattedWith = voters
 	}
 	c.dir, p.Phase = planned, corev1.PodSucceeded
 }
@@ -450,6 +481,14 @@ func (m *model) arrive(a Action) {
 		}
 	case DiscardClaim:
 		m.discardClaim(a)
+	case ReplanClaim:
+		if c := m.claims[a.Name]; c != nil && c.UID == a.UID && c.ResourceVersion == a.ResourceVersion {
+			c.Initial, m.replanned = a.Initial, true
+			c.ResourceVersion += "+"
+			if a.Park {
+				c.Parked, c.ParkedAs = true, ParkedUnused
+			}
+		}
 	case CreateShared:
 		m.shared[a.Name] = true
 	case CreateRevision:
@@ -493,6 +532,7 @@ func (m *model) arrive(a Action) {
 		if m.formatPods[a.NodeID] == nil {
 			m.formatPods[a.NodeID] = &FormatPod{Name: FormatPodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID, Revision: a.Revision, Phase: corev1.PodPending}
 			m.formatPods[a.NodeID].Created = m.now
+			m.formatsFor[m.formatPods[a.NodeID].UID] = a.Initial
 			if m.want.Restore != nil {
 				m.formatPods[a.NodeID].Hash = m.want.Restore.Hash
 			}

@@ -134,6 +134,9 @@ type InitialVoter struct {
 	// before the record was rebuilt.
 	ClaimUID types.UID
 	Restore  bool // its PVC is restored from a backup instead of being formatted
+	// Reformat is true if its volume may already be formatted for a larger voter set. Its format Pod then runs the
+	// operator's image, because releases before 0.5.0 would keep that set.
+	Reformat bool
 }
 
 // Claim is a PersistentVolumeClaim with this quorum's label. The identity fields come from labels and
@@ -148,10 +151,17 @@ type Claim struct {
 	// Request and Revision are the Want.StorageRequest and the wanted revision at the PVC's creation. They
 	// are "" if an older operator created it.
 	Request, Revision string
-	// PreBound is true if a user has chosen the PVC's volume or data source, so that it may hold data.
-	PreBound bool
-	Pending  bool   // it has never had a volume, and is not PreBound
-	Problem  string // why a pending PVC gets no volume, from its events; "" if that is unknown
+	// Pending is true if it has never had a volume, and no user has chosen one with volumeName, a selector or a data
+	// source.
+	Pending bool
+	// These describe a pending PVC.
+	Problem      string    // why it gets no volume, from its events; "" if that is unknown
+	NodeSelected bool      // the scheduler has chosen the node for its volume
+	UnusedSince  time.Time // since when the operator has seen no Pod for it; zero while there is one
+	Binding      Binding   // checked only if AwaitsBindingCheck says so
+
+	VolumeName  string // of its PV, or ""
+	Provisioned bool   // the PV was created empty for this PVC, so it holds no data from an earlier use
 
 	ClusterID string
 	Image     string // the image that the identity record pins, copied here so that the record can be rebuilt
@@ -195,6 +205,7 @@ type ParkReason string
 const (
 	ParkedScaled   ParkReason = "scaled"   // the member was scaled away; an observer's PVC is reused on scale-up
 	ParkedReplaced ParkReason = "replaced" // the member has a new disk; the operator never deletes the old PVC
+	ParkedUnused   ParkReason = "unused"   // its voter was dropped before the quorum started; only a user deletes its volume
 )
 
 // Pod is a member's Pod, never a format Pod.
@@ -252,12 +263,13 @@ type FormatPod struct {
 	UID         types.UID
 	NodeID      int32
 	Claim       string
-	ClaimUID    types.UID // the UID that the PVC had when the Pod was created, from an annotation
-	Revision    string    // the ControllerRevision that the Pod was created from
-	Phase       corev1.PodPhase
-	Finished    time.Time // when its container exited; its creation time if it failed without running
+	ClaimUID    types.UID       // the UID that the PVC had when the Pod was created, from an annotation
+	Revision    string          // the ControllerRevision that the Pod was created from
+	Phase       corev1.PodPhase // Succeeded or Failed once its container has exited, even if the Pod keeps running
+	Finished    time.Time       // when its container exited; its creation time if it failed without running
 	Created     time.Time
 	Terminating bool
+	Placed      bool   // it has a node and has not ended, so the scheduler counts it
 	Problem     string // why the Pod does not run; see Pod.Problem
 	Detail      string // the message that goes with Problem
 	Token       string // the error code of its termination message, or ""
@@ -376,6 +388,8 @@ type View struct {
 	// What members report about their own disks, by node ID.
 	BelowReserve []int32 // members with less free space than their reserve; they append nothing
 	Emptied      []int32 // members whose node ID is in the voter set with another directory ID
+	// DataLimit is the leader's data limit in bytes if the data exceeds it, and 0 otherwise.
+	DataLimit int64
 }
 
 // FollowedLeader is a leader that is known only from its followers' responses.

@@ -45,6 +45,7 @@ var rules = []func(Observation) (Step, bool){
 	cordonedNode,
 	growing,
 	settle,
+	dataLimit,
 	migrating,
 	externalPending,
 	notRestored,
@@ -76,6 +77,7 @@ func Next(o Observation) Step {
 	if !decided && len(standing) > 0 {
 		step = standingStep(standing)
 	}
+	step = reportKeptClaim(o, step)
 	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions), backupActions(o))
 	return oneDisruption(withoutConflicts(o, step))
 }
@@ -110,11 +112,11 @@ func standing(o Observation) []Action {
 	acts = append(acts, recordDisks(o)...)
 	acts = append(acts, unparkVoters(o)...)
 	acts = append(acts, growVolumes(o)...)
+	acts = append(acts, discardClaims(o)...)
 	if o.hibernates() {
 		return acts
 	}
 	acts = append(acts, markLeaving(o)...)
-	acts = append(acts, discardPending(o)...)
 	acts = append(acts, scaleObservers(o)...)
 	acts = append(acts, scaleVoters(o)...)
 	acts = append(acts, missingPods(o)...)
@@ -282,7 +284,8 @@ func withoutConflicts(o Observation, s Step) Step {
 	for _, a := range s.Actions {
 		kind, name := target(o, a)
 		_, fresh := a.(CreateIdentity)
-		if Disruptive(a) || taken[kind][name] || (fresh && len(old) > 0) {
+		precedesCleanUp := fresh && len(old) > 0
+		if Disruptive(a) || taken[kind][name] || precedesCleanUp {
 			continue
 		}
 		kept = append(kept, a)

@@ -76,7 +76,7 @@ func Judge(o Observation) Verdict {
 	}
 	if len(silent) > 0 {
 		v.Why = fmt.Sprintf("these voters have disks but do not respond: %s; they may have more records than the others. Start them, "+
-			"or delete their PVCs and Pods if they are permanently lost", strings.Join(silent, ", "))
+			"or delete their PVCs and Pods if they are permanently lost. %s", strings.Join(silent, ", "), retainFirst)
 		return v
 	}
 	v.Unheard = unheardObservers(o)
@@ -110,7 +110,9 @@ func Judge(o Observation) Verdict {
 	}
 	v.NodeID = v.Kept.NodeID
 	for id := int32(0); v.NodeID >= v1alpha1.FirstObserverID; id++ { // an observer takes the first unused voter ID
-		if c := voterClaim(o.Claims, member{id: id}); o.pod(id).idle() && (c == nil || c.Deleting || o.unmountable(c, o.pod(id))) {
+		c := voterClaim(o.Claims, member{id: id})
+		withoutDisk := c == nil || c.Deleting || o.unmountable(c, o.pod(id))
+		if withoutDisk && o.pod(id).idle() {
 			v.NodeID = id
 		}
 	}
@@ -248,7 +250,8 @@ func anyLogLeft(o Observation) bool {
 }
 
 func (o Observation) noLogLeft() string {
-	const lost = "No member with a log responds, so only a backup helps. "
+	lost := fmt.Sprintf("No member with a log responds. If its PVs remain, run kubectl quorum adopt -n %s %s. Otherwise only a backup helps. ",
+		o.Want.Namespace, o.Want.Name)
 	if o.Backup.Wanted && o.Backup.Offset > 0 {
 		return lost + o.howToRestoreInstead()
 	}
@@ -256,7 +259,7 @@ func (o Observation) noLogLeft() string {
 }
 
 func (o Observation) howToStartOver() string {
-	return fmt.Sprintf("To discard all data on the PVCs and start over, run %s, then apply the resource again", o.deleteCommands())
+	return fmt.Sprintf("To discard all data on the PVCs and start over, run %s, then apply the resource again. %s", o.deleteCommands(), retainFirst)
 }
 
 // deleteCommands returns the commands that delete the quorum's data. They delete the MetadataQuorum before its
@@ -298,7 +301,10 @@ func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 	back := false
 	for _, id := range kept.Recovery.Away {
 		c, p := o.mounted(id), o.pod(id)
-		if c == nil || c.Deleting || c.VolumeLost || c.PinnedTo.Gone || p.Terminating {
+		if c == nil || p.Terminating {
+			continue
+		}
+		if stillLost := c.Deleting || c.VolumeLost || c.PinnedTo.Gone; stillLost {
 			continue
 		}
 		back = true
@@ -382,7 +388,9 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 func fenceLostVoters(o Observation, kept *Claim) (Step, bool) {
 	var park []Action
 	for _, m := range voterSet(o) {
-		if c := m.claim; c != nil && c.Name != kept.Name && !c.Deleting && o.unmountable(c, m.pod) {
+		c := m.claim
+		mayReturn := c != nil && !c.Deleting && o.unmountable(c, m.pod)
+		if mayReturn && c.Name != kept.Name {
 			park = append(park, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		}
 	}
@@ -390,7 +398,9 @@ func fenceLostVoters(o Observation, kept *Claim) (Step, bool) {
 		return do(v1alpha1.ReasonRecovering, "retiring the lost voters' PVCs", park...)
 	}
 	for _, m := range voterSet(o) {
-		if p := m.pod; p != nil && p.Claim != kept.Name && p.idle() && (m.claim == nil || m.claim.Deleting) {
+		p := m.pod
+		waitsForLostDisk := p.idle() && (m.claim == nil || m.claim.Deleting)
+		if p != nil && p.Claim != kept.Name && waitsForLostDisk {
 			return do(v1alpha1.ReasonRecovering, fmt.Sprintf("deleting Pod %s, which is waiting for a lost disk", p.Name), DeletePod{p.Name, p.UID, p.NodeID})
 		}
 	}
@@ -433,7 +443,7 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 		return false, v1alpha1.ReasonNotNeeded, "the quorum has a leader", v
 	case o.Identity == nil || majorityLost(o).Reason == "":
 		return false, v1alpha1.ReasonNotNeeded, "a majority of the voters has its disks: nothing is lost, " +
-			"and the quorum continues once they run. If a disk is permanently damaged, delete its PVC and its Pod", v
+			"and the quorum continues once they run. If a disk is permanently damaged, delete its PVC and its Pod. " + retainFirst, v
 	}
 	v = Judge(o)
 	if v.ID == "" {

@@ -40,17 +40,23 @@ func (o Observation) loss(m member) loss {
 	switch {
 	case c == nil && m.pod.idle():
 		return diskGone
-	case c != nil && (o.unmountable(c, m.pod) || !c.Deleting && m.pod.corrupt()):
+	case c == nil:
+		return diskKept // its Pod still holds the disk
+	case o.unmountable(c, m.pod), !c.Deleting && m.pod.corrupt():
 		return diskUnusable
-	}
-	if c != nil && c.Deleting && o.broken(m) {
+	case c.Deleting && o.broken(m):
 		return diskGivenUp
 	}
 	return diskKept
 }
 
 // idle reports whether the Pod has no running process and will not start one soon.
-func (p *Pod) idle() bool { return p == nil || (!p.Running && !p.Terminating && p.stuck()) }
+func (p *Pod) idle() bool {
+	if p == nil {
+		return true
+	}
+	return !p.Running && !p.Terminating && p.stuck()
+}
 
 // corrupt reports whether the member keeps exiting because of corrupt files. A member normally repairs
 // its log by itself. So either the damage cannot be repaired, as with a corrupt vote, or the member
@@ -61,7 +67,9 @@ func (p *Pod) corrupt() bool {
 
 // unmountable reports whether no Pod can use the PVC any more.
 func (o Observation) unmountable(c *Claim, p *Pod) bool {
-	return p.idle() && (c.VolumeLost || c.PinnedTo.Gone && p != nil && p.Node == "" && o.Now.Sub(p.Created) >= unplacedGrace)
+	longUnplaced := p != nil && p.Node == "" && o.Now.Sub(p.Created) >= unplacedGrace
+	nodeLost := c.PinnedTo.Gone && longUnplaced
+	return p.idle() && (c.VolumeLost || nodeLost)
 }
 
 // Cooldowns between replacements. If disks are lost one after another, replacing more of them is
@@ -142,8 +150,8 @@ func (o Observation) suspectRevision(m member) Refusal {
 		return Refusal{}
 	}
 	return Refusal{Reason: tokenReason(m.pod.Token), Stalled: true, Message: fmt.Sprintf(
-		"voter %d exits with %s, but %s, so the image may be at fault. Go back to an image that worked or, "+
-			"if the disk is corrupt, run: kubectl delete pvc -n %s %s --wait=false", m.id, m.pod.Token, why, o.Want.Namespace, m.claim.Name)}
+		"voter %d exits with %s, but %s, so the image may be at fault. Go back to an image that worked, "+
+			"unless PVC %s is corrupt. %s", m.id, m.pod.Token, why, m.claim.Name, o.howToReplace(m.claim))}
 }
 
 // maxReplacements is how many replacements the identity record keeps.
@@ -168,7 +176,8 @@ func repair(o Observation) (Step, bool) {
 	}
 	for _, m := range voterSet(o) {
 		what := o.loss(m)
-		if what == diskKept || m.id >= v1alpha1.FirstObserverID || what == diskGone && m.pod != nil && voterTerminating(o) {
+		waitsItsTurn := what == diskGone && m.pod != nil && voterTerminating(o) // voters' Pods are deleted one at a time
+		if what == diskKept || m.id >= v1alpha1.FirstObserverID || waitsItsTurn {
 			continue
 		}
 		if what == diskGone { // creating a PVC is always safe
@@ -251,7 +260,7 @@ func (o Observation) manualReplacement(m member) Refusal {
 		message += ". It has started on a new disk. To make that disk the voter, run: " + run("remove", o.entry(m.id).DirectoryID) + " && " +
 			run("add", now.DirectoryID)
 	case m.claim != nil:
-		message += fmt.Sprintf(". To start it on a new disk, run: kubectl delete -n %s pvc/%s pod/%s", o.Want.Namespace, m.claim.Name,
+		message += fmt.Sprintf(". %s. To start it on a new disk, run: kubectl delete -n %s pvc/%s pod/%s", retainFirst, o.Want.Namespace, m.claim.Name,
 			PodName(o.Want.Name, m.id))
 	}
 	return Refusal{Reason: v1alpha1.ReasonVoterReplaced, Stalled: true, Message: message}
@@ -266,7 +275,11 @@ func leaving(o Observation) []member {
 		return []member{*m}
 	}
 	return slices.DeleteFunc(voterSet(o), func(m member) bool {
-		return m.claim == nil || !m.claim.Deleting || m.pod == nil || m.pod.Terminating || o.broken(m) || !o.replacementRecorded(m)
+		if !m.claimDeleting() {
+			return true
+		}
+		healthy := m.pod.stays() && !o.broken(m)
+		return !healthy || !o.replacementRecorded(m)
 	})
 }
 

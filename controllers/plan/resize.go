@@ -30,7 +30,9 @@ func growVolumes(o Observation) []Action {
 		// Kubernetes allows lowering a failed request only to a size above the volume's current capacity.
 		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume
 		bound := c.Volume > 0 && !c.VolumeLost // the API server rejects changes to unbound PVCs
-		if bound && !c.Parked && !c.Deleting && !o.disposable(c) && (max(c.Asked, c.Volume) < size || back) {
+		inUse := !c.Parked && !c.Deleting
+		tooSmall := max(c.Asked, c.Volume) < size
+		if needsResize := tooSmall || back; bound && inUse && needsResize {
 			acts = append(acts, ResizeClaim{c.Name, c.UID, c.Asked, size})
 		}
 	}
@@ -51,8 +53,13 @@ func (o Observation) resizeRequested() bool {
 // have expanded by hand, because the same log has to fit.
 func ClaimSize(o Observation) int64 {
 	size := o.Want.Size
+	if NeverStarted(o) {
+		return size
+	}
 	for _, c := range o.Claims {
-		if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Resize.GaveUp && c.Resize.Problem == "" && !o.disposable(c) {
+		holdsLog := c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Pending
+		resizeFailed := c.Resize.GaveUp || c.Resize.Problem != ""
+		if holdsLog && !resizeFailed {
 			size = max(size, c.Asked)
 		}
 	}

@@ -37,7 +37,7 @@ const setLatest = "set spec.restore to {}"
 
 // HowToRestore returns the steps that replace a quorum with the latest point of its own backup.
 func HowToRestore(o Observation) string {
-	return fmt.Sprintf("run %s, %s in the manifest, and apply it again", o.deleteCommands(), setLatest)
+	return fmt.Sprintf("run %s, %s in the manifest, and apply it again. %s", o.deleteCommands(), setLatest, retainFirst)
 }
 
 // HowToRestoreHistory is HowToRestore for a history that a restore would not choose by itself.
@@ -80,6 +80,16 @@ func accountsCurrent(o Observation) bool {
 
 // planRestore turns a new identity record into that of a restore.
 func planRestore(o Observation, id Identity) (Step, bool) {
+	if s, ok := restoreExpired(o); ok {
+		return s, true
+	}
+	id.Voters = id.Voters[:1]
+	id.Voters[0].Restore = true
+	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
+}
+
+// restoreExpired refuses to start a restore after spec.restore.validUntil.
+func restoreExpired(o Observation) (Step, bool) {
 	switch r := o.Want.Restore; {
 	case r.expired(o.Now) && o.Backup.Wanted:
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, and the location of spec.backup "+
@@ -89,9 +99,7 @@ func planRestore(o Observation, id Identity) (Step, bool) {
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, so the point that it names may be outdated; "+
 			"choose the point again and set a later time, or remove spec.restore to start empty", r.ValidUntil.UTC().Format(time.RFC3339))
 	}
-	id.Voters = id.Voters[:1]
-	id.Voters[0].Restore = true
-	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
+	return Step{}, false
 }
 
 // restoring handles the states in which restoring the first voter's PVC differs from formatting it. In
@@ -105,13 +113,13 @@ func restoring(o Observation) (Step, bool) {
 	claim := m.claim
 	want := o.Want.Restore
 	switch {
-	case claim == nil || claim.Deleting || m.mayRun(o):
+	case claim == nil || claim.Deleting || m.mayRun(o), o.unwanted(claim):
 		return Step{}, false
-	case pod != nil && (pod.Terminating || pod.ClaimUID != claim.UID || pod.Phase == corev1.PodSucceeded):
+	case pod != nil && pod.finishedWith(claim):
 		return Step{}, false
 	case want == nil:
 		return stall(v1alpha1.ReasonRestoreFailed, "spec.restore was removed before PVC %s was restored; "+
-			"add it again or, to start empty, delete this MetadataQuorum and that PVC", claim.Name)
+			"add it again or, to start empty, delete this MetadataQuorum and that PVC. %s", claim.Name, retainFirst)
 	case pod == nil && !accountsCurrent(o):
 		return wait(v1alpha1.ReasonRestoring, "waiting for the ServiceAccount of the restore")
 	case pod == nil:
@@ -121,7 +129,7 @@ func restoring(o Observation) (Step, bool) {
 	case pod.Phase == corev1.PodFailed:
 		why := cmp.Or(pod.Message, o.describeProblem(pod.Problem, pod.Detail, pod.Claim))
 		s, ok := stall(v1alpha1.ReasonRestoreFailed, "Pod %s failed, and will be retried: %s; "+
-			"you can still correct spec.restore, spec.backup and spec.storage", pod.Name, why)
+			"you can still correct spec.restore, spec.backup and spec.storage%s", pod.Name, why, o.foreignDataAdvice(pod))
 		if o.Now.Sub(pod.Finished) >= restoreRetry {
 			s.Actions = []Action{DeleteFormatPod{pod.Name, pod.UID}}
 		}
@@ -131,6 +139,11 @@ func restoring(o Observation) (Step, bool) {
 			claim.Name, o.Want.Namespace, pod.Name)
 	}
 	return Step{}, false
+}
+
+// finishedWith reports whether the Pod has no more work to do on the PVC.
+func (p *FormatPod) finishedWith(c *Claim) bool {
+	return p.Terminating || p.ClaimUID != c.UID || p.Phase == corev1.PodSucceeded
 }
 
 // notRestored reports that spec.restore asks for a specific point of a backup, but the quorum runs on

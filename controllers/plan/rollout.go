@@ -84,7 +84,8 @@ func cordonedNode(o Observation) (Step, bool) {
 		if m.pod != nil && !m.pod.Terminating && o.outdated(m.pod) && m.cordoned() && !m.claim.Deleting {
 			node := m.claim.PinnedTo.Name
 			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, "+
-				"which is cordoned. Run kubectl uncordon %s, or delete PVC %s to move the member to another node", m.id, node, node, m.claim.Name)
+				"which is cordoned. Run kubectl uncordon %s, or replace PVC %s to move the member to another node. %s",
+				m.id, node, node, m.claim.Name, o.howToReplace(m.claim))
 		}
 	}
 	return Step{}, false
@@ -106,7 +107,9 @@ func settle(o Observation) (Step, bool) {
 // low, for example, could reach all members before it kills the first.
 func crashLooping(o Observation, next member) Refusal {
 	for _, m := range members(o) {
-		if m.id == next.id || m.pod == nil || o.outdated(m.pod) || (m.observer && !next.observer) {
+		updated := m.pod != nil && !o.outdated(m.pod)
+		irrelevant := m.observer && !next.observer // an observer never holds back a voter
+		if m.id == next.id || !updated || irrelevant {
 			continue
 		}
 		if r := gateSteady(o, m.pod, "the next member is restarted"); r.Reason != "" {
@@ -147,7 +150,9 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
 	// Do not wait for non-voters that lack a node or quota.
 	others := slices.DeleteFunc(members(o), func(m member) bool {
-		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.lacksCapacity(m)
+		joinerWithoutPod := o.joins(m) && m.pod == nil
+		withoutVote := m.observer || o.joins(m)
+		return joinerWithoutPod || (withoutVote && o.lacksCapacity(m))
 	})
 	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
 		if gate.Reason != "" {
@@ -249,7 +254,11 @@ func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCa
 func successors(o Observation, leader member, fits func(member) bool) []Progress {
 	var heirs []Progress
 	for _, m := range voterSet(o) {
-		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.resolvable(m)) {
+		if m.id == leader.id || !o.contributes(m) {
+			continue
+		}
+		reachable := o.View.ChangesVoters || o.resolvable(m)
+		if !m.pod.Ready || !reachable || !fits(m) {
 			continue
 		}
 		if Fault(o, m.id) != "" { // a member with a full disk may still have a Ready Pod

@@ -40,8 +40,8 @@ func before[T Action](m *model) T {
 	return s.Actions[slices.IndexFunc(s.Actions, is[T])].(T)
 }
 
-func (m *model) untilReason(reason string) {
-	m.until(reason, func(s Step) bool { return s.Reason == reason })
+func (m *model) untilReason(reason string) Step {
+	return m.until(reason, func(s Step) bool { return s.Reason == reason })
 }
 
 func (m *model) untilRolled() {

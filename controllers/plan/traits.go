@@ -95,7 +95,11 @@ func (a ResizeClaim) traits() (impact, string) {
 
 func (a DeleteClaim) traits() (impact, string) { return routine, "delete PVC " + a.Name }
 
-func (a DiscardClaim) traits() (impact, string) { return optional, "delete empty PVC " + a.Name }
+func (a DiscardClaim) traits() (impact, string) { return optional, "delete unbound PVC " + a.Name }
+
+func (a ReplanClaim) traits() (impact, string) {
+	return routine, "update the initial voters on PVC " + a.Name
+}
 
 func (a RecordFormatted) traits() (impact, string) {
 	return routine, fmt.Sprintf("mark PVC %s as formatted", a.Claim)

@@ -51,7 +51,8 @@ func (o Observation) entry(id int32) *Progress {
 
 // joins reports whether m is in the voter pool and known not to be in the voter set yet.
 func (o Observation) joins(m member) bool {
-	return !m.observer && o.View != nil && len(o.View.Voters) > 0 && o.entry(m.id) == nil
+	voterSetKnown := o.View != nil && len(o.View.Voters) > 0
+	return !m.observer && voterSetKnown && o.entry(m.id) == nil
 }
 
 // joiners returns the members that could be added to the voter set, sorted by node ID.
@@ -383,10 +384,11 @@ func joinersWait(o Observation) Refusal {
 		_, why := o.notReadyCause(m.pod)
 		cause = cmp.Or(cause, why)
 		if r := settled(o, m); r.Stalled {
-			return Refusal{
-				Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true,
-				Message: fmt.Sprintf("%s; voter %d cannot join. %s. To recreate it, delete its PVC %s", message, m.id, r.Message, m.claim.Name),
+			message = fmt.Sprintf("%s; voter %d cannot join. %s", message, m.id, r.Message)
+			if how := o.howToReplace(m.claim); !strings.Contains(message, how) {
+				message += fmt.Sprintf(". It uses PVC %s. %s", m.claim.Name, how)
 			}
+			return Refusal{Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true, Message: message}
 		}
 	}
 	if len(names) == 0 {
@@ -428,7 +430,8 @@ func recordDisks(o Observation) []Action {
 	var acts []Action
 	for _, m := range wanted(o) {
 		c := m.claim
-		if c == nil || c.Deleting || c.FormattedFor != "" || (m.initial != nil && m.initial.Claim == c.Name) {
+		unmarked := c != nil && !c.Deleting && c.FormattedFor == ""
+		if !unmarked || isInitial(o.Identity.Voters, *c) {
 			continue
 		}
 		if m.pod != nil && m.pod.Running && m.pod.Claim == c.Name {
@@ -453,7 +456,10 @@ func keepParkedPods(standing, acts []Action) []Action {
 		acts = slices.DeleteFunc(acts, func(a Action) bool {
 			evict, evicts := a.(EvictPod)
 			del, deletes := a.(DeletePod)
-			return evicts && evict.NodeID == park.NodeID || deletes && del.NodeID == park.NodeID
+			if evicts {
+				return evict.NodeID == park.NodeID
+			}
+			return deletes && del.NodeID == park.NodeID
 		})
 	}
 	return acts
@@ -489,8 +495,13 @@ func unparkVoters(o Observation) []Action {
 	var acts []Action
 	for _, m := range voterSet(o) {
 		c := o.mounted(m.id)
-		if m.claim == nil && c != nil && c.Parked && m.id < v1alpha1.FirstObserverID && (c.ParkedAs == ParkedScaled && o.entry(m.id) != nil ||
-			o.replacementRecorded(m) && o.contributes(m)) {
+		runsOnParkedClaim := m.claim == nil && c != nil && c.Parked
+		if !runsOnParkedClaim || m.id >= v1alpha1.FirstObserverID {
+			continue
+		}
+		joinedLate := c.ParkedAs == ParkedScaled && o.entry(m.id) != nil
+		cameBack := o.replacementRecorded(m) && o.contributes(m)
+		if joinedLate || cameBack {
 			acts = append(acts, UnparkClaim{c.Name, c.UID, m.id})
 		}
 	}
@@ -538,7 +549,9 @@ func cleanUpLeavers(o Observation) []Action {
 	}
 	for _, c := range o.Claims {
 		used := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Claim == c.Name })
-		if c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == ParkedScaled && !c.Deleting && o.Want.DeleteWhenScaled && !used {
+		ofRemovedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == ParkedScaled
+		policyDeletes := ofRemovedVoter && o.Want.DeleteWhenScaled
+		if policyDeletes && !used && !c.Deleting {
 			acts = append(acts, DeleteClaim{c.Name, c.UID, c.NodeID})
 		}
 	}

@@ -48,7 +48,7 @@ func build(voters, observers int, changes ...change) Observation {
 	}
 	for id := range int32(voters) {
 		claim := fmt.Sprintf("c%d", id)
-		o.Identity.Voters = append(o.Identity.Voters, InitialVoter{id, claim, dir(id), types.UID("u-" + claim), false})
+		o.Identity.Voters = append(o.Identity.Voters, InitialVoter{id, claim, dir(id), types.UID("u-" + claim), false, false})
 	}
 	plan := withoutClaimUIDs(o.Identity.Voters)
 	ids := []int32{}

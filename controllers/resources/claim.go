@@ -65,7 +65,8 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		Request:      pvc.Annotations[v1alpha1.AnnotationStorageRequest],
 		Revision:     pvc.Annotations[v1alpha1.AnnotationRevision],
 		Created:      pvc.CreationTimestamp.Time,
-		PreBound:     preBound(pvc),
+		NodeSelected: metav1.HasAnnotation(pvc.ObjectMeta, "volume.kubernetes.io/selected-node"),
+		VolumeName:   pvc.Spec.VolumeName,
 		ClusterID:    pvc.Annotations[v1alpha1.AnnotationClusterID],
 		Image:        pvc.Annotations[v1alpha1.AnnotationImage],
 		Initial:      voters,
@@ -79,7 +80,11 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		Volume:       pvc.Status.Capacity.Storage().Value(),
 		Resize:       resize(pvc),
 	}
-	c.Pending = !c.PreBound && pvc.Spec.VolumeName == "" && pvc.Status.Phase == corev1.ClaimPending
+	// The operator sets none of these fields.
+	chosenByUser := pvc.Spec.DataSource != nil || pvc.Spec.DataSourceRef != nil || pvc.Spec.Selector != nil
+	c.Pending = !chosenByUser && c.VolumeName == "" && pvc.Status.Phase == corev1.ClaimPending
+	// Provisioners name a PV after the UID of the PVC that they create it for.
+	c.Provisioned = !chosenByUser && pvc.UID != "" && strings.HasSuffix(c.VolumeName, "-"+string(pvc.UID))
 	if modes := pvc.Spec.AccessModes; len(modes) == 1 {
 		c.Mode = string(modes[0])
 	}
@@ -94,12 +99,13 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 	return c, nil
 }
 
-// preBound reports whether a PVC's volume or data was chosen by a user. The operator sets none of these
-// fields, and Kubernetes adds the annotation when it sets volumeName itself.
-func preBound(pvc *corev1.PersistentVolumeClaim) bool {
-	s := pvc.Spec
-	byUser := s.VolumeName != "" && !metav1.HasAnnotation(pvc.ObjectMeta, "pv.kubernetes.io/bound-by-controller")
-	return byUser || s.DataSource != nil || s.DataSourceRef != nil || s.Selector != nil
+// Replan writes a reduced initial voter set to a PVC, and parks the PVC if its voter was dropped.
+func Replan(claim metav1.Object, a plan.ReplanClaim, now time.Time) {
+	annotations := with(claim.GetAnnotations(), map[string]string{v1alpha1.AnnotationInitialVoters: encodeVoters(a.Initial)})
+	if a.Park {
+		annotations[v1alpha1.AnnotationParked] = Parked(plan.ParkedUnused, now)
+	}
+	claim.SetAnnotations(annotations)
 }
 
 func classOf(pvc *corev1.PersistentVolumeClaim) string {
@@ -149,6 +155,9 @@ func parkedAs(nodeID int32, value string) (plan.ParkReason, time.Time) {
 	at, err := time.Parse(time.RFC3339, since)
 	if err != nil {
 		at = time.Time{}
+	}
+	if as == string(plan.ParkedUnused) {
+		return plan.ParkedUnused, at
 	}
 	if as == string(plan.ParkedScaled) || (nodeID >= v1alpha1.FirstObserverID && as != string(plan.ParkedReplaced)) {
 		return plan.ParkedScaled, at

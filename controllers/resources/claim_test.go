@@ -11,25 +11,25 @@ import (
 
 func TestOnlyAPVCWithoutDataCountsAsPending(t *testing.T) {
 	type spec = corev1.PersistentVolumeClaimSpec
-	bound := map[string]string{"pv.kubernetes.io/bound-by-controller": "yes"}
 	for name, c := range map[string]struct {
-		spec              spec
-		annotations       map[string]string
-		phase             corev1.PersistentVolumeClaimPhase
-		pending, preBound bool
+		spec                 spec
+		phase                corev1.PersistentVolumeClaimPhase
+		pending, provisioned bool
 	}{
-		"without a volume":     {phase: corev1.ClaimPending, pending: true},
-		"while it is bound":    {spec: spec{VolumeName: "pv"}, annotations: bound, phase: corev1.ClaimPending},
-		"with a lost volume":   {spec: spec{VolumeName: "pv"}, annotations: bound, phase: corev1.ClaimLost},
-		"with a user's volume": {spec: spec{VolumeName: "pv"}, phase: corev1.ClaimPending, preBound: true},
-		"with a selector":      {spec: spec{Selector: &metav1.LabelSelector{}}, phase: corev1.ClaimPending, preBound: true},
-		"restoring a snapshot": {spec: spec{DataSource: &corev1.TypedLocalObjectReference{}}, phase: corev1.ClaimPending, preBound: true},
+		"without a volume":        {phase: corev1.ClaimPending, pending: true},
+		"while it is bound":       {spec: spec{VolumeName: "pv"}, phase: corev1.ClaimPending},
+		"with a lost volume":      {spec: spec{VolumeName: "pv"}, phase: corev1.ClaimLost},
+		"with a selector":         {spec: spec{Selector: &metav1.LabelSelector{}}, phase: corev1.ClaimPending},
+		"restoring a snapshot":    {spec: spec{DataSource: &corev1.TypedLocalObjectReference{}}, phase: corev1.ClaimPending},
+		"with its own new volume": {spec: spec{VolumeName: "pvc-u1"}, phase: corev1.ClaimBound, provisioned: true},
+		"with another PVC's":      {spec: spec{VolumeName: "pvc-u0"}, phase: corev1.ClaimBound},
+		"with a snapshot's copy":  {spec: spec{VolumeName: "pvc-u1", DataSource: &corev1.TypedLocalObjectReference{}}, phase: corev1.ClaimBound},
 	} {
 		pvc := &corev1.PersistentVolumeClaim{Spec: c.spec, Status: corev1.PersistentVolumeClaimStatus{Phase: c.phase}}
-		pvc.Labels, pvc.Annotations = map[string]string{v1alpha1.LabelNodeID: "0"}, c.annotations
+		pvc.UID, pvc.Labels = "u1", map[string]string{v1alpha1.LabelNodeID: "0"}
 		got, err := ReadClaim(pvc, "")
-		if err != nil || got.Pending != c.pending || got.PreBound != c.preBound {
-			t.Errorf("%s: pending %t, pre-bound %t, error %v; want %t and %t", name, got.Pending, got.PreBound, err, c.pending, c.preBound)
+		if err != nil || got.Pending != c.pending || got.Provisioned != c.provisioned {
+			t.Errorf("%s: pending %t, provisioned %t, error %v; want %t and %t", name, got.Pending, got.Provisioned, err, c.pending, c.provisioned)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package resources
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"time"
 
@@ -66,8 +67,25 @@ func CheckedPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CheckPod) *corev1
 	return pod
 }
 
-// FormatPod builds the one-shot Pod that formats an initial voter's PVC.
+// FormatPod builds the Pod that formats an initial voter's PVC.
 func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *corev1.Pod {
+	pod := oneShotPod(mq, s, a)
+	if len(a.Initial) > 1 {
+		// A Pod that has ended frees its place, so the scheduler could bind all volumes on a node that has room for one
+		// member. This Pod stays until all are formatted. Repeating the format changes nothing, in every release.
+		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	}
+	c := &pod.Spec.Containers[0]
+	c.Args = []string{
+		"format", "--cluster-id", a.Cluster, "--config", configDir + "/" + configFile,
+		"--initial-controllers", initialControllers(mq, a.Initial),
+	}
+	c.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError // releases before 0.5.0 only log the error
+	return pod
+}
+
+// oneShotPod builds a Pod that runs one command on a member's PVC. The caller sets the arguments.
+func oneShotPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *corev1.Pod {
 	pod := basePod(mq, s, a.Revision, a.NodeID, a.Claim, plan.FormatPodName(mq.Name, a.NodeID))
 	pod.Labels = with(pod.Labels, formatLabels(mq, a.NodeID))
 	pod.Annotations = with(pod.Annotations, map[string]string{
@@ -76,19 +94,19 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 		"linkerd.io/inject":         "disabled",
 	})
 	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
-	// The user's sidecars would keep the Pod from exiting, and init containers are not needed.
-	pod.Spec.InitContainers = nil
+	// The user's init containers may prepare the volume. Sidecars are not needed, and could keep the Pod from exiting.
+	pod.Spec.InitContainers = slices.DeleteFunc(pod.Spec.InitContainers, isSidecar)
 	pod.Spec.Containers = pod.Spec.Containers[:1]
 	c := &pod.Spec.Containers[0]
-	c.Args = []string{
-		"format", "--cluster-id", a.Cluster, "--config", configDir + "/" + configFile,
-		"--initial-controllers", initialControllers(mq, a.Initial),
-	}
 	c.Ports = nil
 	c.LivenessProbe = nil
 	c.ReadinessProbe = nil
 	c.Lifecycle = nil
 	return pod
+}
+
+func isSidecar(initContainer corev1.Container) bool {
+	return initContainer.RestartPolicy != nil && *initContainer.RestartPolicy == corev1.ContainerRestartPolicyAlways
 }
 
 // noID is the value of runAsUser, runAsGroup or fsGroup with which a podTemplate leaves that ID unset.

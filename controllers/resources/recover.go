@@ -20,7 +20,7 @@ func Recovers(pod *corev1.Pod) bool { return pod.Labels[v1alpha1.LabelFormat] ==
 // RecoverPod builds the one-shot Pod that makes the member on a PVC the only voter. It runs the
 // operator's image, because the image of the desired revision may be broken.
 func RecoverPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateRecoverPod, image string) *corev1.Pod {
-	pod := FormatPod(mq, s, plan.CreateFormatPod{NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID, Revision: a.Revision})
+	pod := oneShotPod(mq, s, plan.CreateFormatPod{NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID, Revision: a.Revision})
 	pod.Name = plan.RecoverPodName(mq.Name, a.NodeID)
 	pod.Spec.Hostname = pod.Name
 	pod.Labels[v1alpha1.LabelFormat] = recoverLabel

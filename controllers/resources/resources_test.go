@@ -599,3 +599,14 @@ func TestSecretIsPrivateIfTheMemberCanStillReadIt(t *testing.T) {
 		}
 	}
 }
+
+func TestInitContainersRunBeforeAFormatAndARestore(t *testing.T) {
+	mq := orders(`{backup: {url: "s3://b/p"}, restore: {},
+		podTemplate: {spec: {initContainers: [{name: chown, image: s}, {name: sidecar, image: s, restartPolicy: Always}]}}}`)
+	a := plan.CreateFormatPod{Initial: []plan.InitialVoter{{DirectoryID: "d"}}}
+	for _, pod := range []*corev1.Pod{FormatPod(mq, render(t, mq), a), RestorePod(mq, render(t, mq), a, "operator", false)} {
+		if got := pod.Spec.InitContainers; len(got) != 1 || got[0].Name != "chown" {
+			t.Errorf("quorum %s has the init containers %v, want only chown", pod.Spec.Containers[0].Args[0], got)
+		}
+	}
+}

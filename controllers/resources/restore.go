@@ -80,7 +80,7 @@ func restoreArgs(mq *v1alpha1.MetadataQuorum) (args []string) {
 
 // RestorePod builds the format Pod of a restored quorum's first voter. It runs the operator's image.
 func RestorePod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod, image string, assignedIDs bool) *corev1.Pod {
-	pod := FormatPod(mq, s, a)
+	pod := oneShotPod(mq, s, a)
 	UnsetAssignedIDs(mq, pod, assignedIDs)
 	account, location := restoreLocation(mq)
 	pod.Spec.ServiceAccountName = account
@@ -132,7 +132,7 @@ func addStoreAccess(pod *corev1.Pod, t corev1.PodTemplateSpec) {
 	main := mainContainer(t)
 	pod.Labels = with(pod.Labels, t.Labels)
 	pod.Annotations = with(pod.Annotations, t.Annotations)
-	s.InitContainers = t.Spec.InitContainers
+	s.InitContainers = override(s.InitContainers, t.Spec.InitContainers, func(c corev1.Container) string { return c.Name })
 	s.HostAliases = append(s.HostAliases, t.Spec.HostAliases...)
 	s.DNSPolicy = cmp.Or(t.Spec.DNSPolicy, s.DNSPolicy)
 	s.DNSConfig = cmp.Or(t.Spec.DNSConfig, s.DNSConfig)

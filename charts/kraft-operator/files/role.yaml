@@ -31,6 +31,7 @@ rules:
   - persistentvolumes
   verbs:
   - get
+  - list
 - apiGroups:
   - ""
   resources:
