@@ -73,8 +73,8 @@ func (s *scope) relabel(obj metav1.Object, labels map[string]string) {
 // contradicts the identity record does not belong to it. The operator tells users to remove the quorum
 // label from such a PVC, and must not put that label back.
 func (s *scope) provenClaim(pvc *corev1.PersistentVolumeClaim) bool {
-	return s.obs.Identity != nil && resources.ClaimMatches(pvc, s.obs.Identity) &&
-		(metav1.GetControllerOf(pvc) == nil || metav1.IsControlledBy(pvc, s.mq))
+	hasOtherOwner := metav1.GetControllerOf(pvc) != nil && !metav1.IsControlledBy(pvc, s.mq)
+	return s.obs.Identity != nil && resources.ClaimMatches(pvc, s.obs.Identity) && !hasOtherOwner
 }
 
 // relabelClaim restores a PVC's labels. The node ID in the status takes precedence over the PVC's own.

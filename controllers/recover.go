@@ -63,7 +63,9 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 		if q.Spec.AcceptedVerdict != nil {
 			request.Accepted = *q.Spec.AcceptedVerdict
 		}
-		if marked >= 0 && s.obs.Claims[marked].Recovery.Request == q.UID || marked < 0 && !request.Complete {
+		inProgress := marked >= 0 && s.obs.Claims[marked].Recovery.Request == q.UID
+		isNext := marked < 0 && !request.Complete
+		if inProgress || isNext {
 			s.obs.Request = request
 			break
 		}

@@ -55,4 +55,4 @@ func unreachableLeader(o Observation) Refusal {
 }
 
 // mayServe reports whether Kubernetes considers the member's process to be running.
-func (p *Pod) mayServe() bool { return p != nil && p.Running && !p.Terminating && !p.Silent }
+func (p *Pod) mayServe() bool { return p.keepsRunning() && !p.Silent }

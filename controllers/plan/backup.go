@@ -78,7 +78,7 @@ func backupActions(o Observation) []Action {
 		if o.Now.Sub(pod.Deadline) > forceDeleteAfter {
 			return []Action{DeleteBackupPod{pod.UID, true}}
 		}
-	case pod != nil && (!b.Wanted || pod.Ended || o.backupHibernates()):
+	case pod != nil && (pod.Ended || !o.backupShouldRun()):
 		return []Action{DeleteBackupPod{UID: pod.UID}}
 	case o.Identity != nil && (b.Account.State == SharedAbsent || b.Account.State == SharedOutdated):
 		return []Action{ApplyBackupAccount{b.Account.UID}}
@@ -90,6 +90,8 @@ func backupActions(o Observation) []Action {
 	}
 	return nil
 }
+
+func (o Observation) backupShouldRun() bool { return o.Backup.Wanted && !o.backupHibernates() }
 
 // BackupWaitsFor says why the backup's Pod is not created or replaced now, or returns "". Without a leader,
 // a new Pod could copy nothing, and the old one may hold records that are not stored yet.

@@ -171,8 +171,12 @@ func majorityLost(o Observation) Refusal {
 // diskThere reports whether the disk recorded in the voter set is still usable. The disk of a PVC that
 // is being deleted is usable while its Pod holds it.
 func (o Observation) diskThere(m member) bool {
-	return m.claim != nil && !m.claim.VolumeLost && !o.unmountable(m.claim, m.pod) && !o.emptied(m.id) &&
-		(!m.claim.Deleting || (m.pod != nil && !m.pod.Terminating))
+	if m.claim == nil {
+		return false
+	}
+	lost := m.claim.VolumeLost || o.unmountable(m.claim, m.pod) || o.emptied(m.id)
+	released := m.claim.Deleting && !m.pod.stays()
+	return !lost && !released
 }
 
 func (o Observation) emptied(id int32) bool {

@@ -36,15 +36,18 @@ func stopMembers(o Observation) (Step, bool) {
 		if o.View == nil && len(o.Memory.Voters) == 0 { // the voter set is unknown
 			votes = p.NodeID < v1alpha1.FirstObserverID
 		}
-		switch c := o.claim(p.Claim); {
+		c := o.claim(p.Claim)
+		diskGoesWithPod := c != nil && c.Deleting && !c.Parked
+		justParked := c != nil && c.Parked && o.Now.Sub(c.ParkedAt) < leaverGrace
+		switch {
 		case p.Terminating:
 		case votes && c == nil && p.Running:
 			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is gone, so stopping Pod %s would lose its data. "+
 				"Delete the Pod yourself if you intend that", p.Claim, p.Name)
-		case votes && c != nil && c.Deleting && !c.Parked:
+		case votes && diskGoesWithPod:
 			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is being deleted, so stopping Pod %s would lose its data. "+
 				"Unset spec.hibernated until the member is replaced, or delete the Pod yourself", c.Name, p.Name)
-		case c != nil && c.Parked && p.NodeID < v1alpha1.FirstObserverID && o.Now.Sub(c.ParkedAt) < leaverGrace:
+		case justParked && p.NodeID < v1alpha1.FirstObserverID:
 			return wait(v1alpha1.ReasonHibernating, "waiting for a change of the voter set to finish")
 		default:
 			stop.Pods = append(stop.Pods, PodRef{p.Name, p.UID})
@@ -84,7 +87,8 @@ const lastRecordsWait = 90 * time.Second
 func (o Observation) backupHibernates() bool {
 	b := o.Backup
 	overdue := !b.MembersStopped.IsZero() && o.Now.Sub(b.MembersStopped) > lastRecordsWait
-	return o.membersStopped() && (!b.behind() || overdue && !b.StoreFailing)
+	givenUp := overdue && !b.StoreFailing
+	return o.membersStopped() && (!b.behind() || givenUp)
 }
 
 // BackupIsKept reports whether the backup outlives the members, because it holds records that the store does not

@@ -18,7 +18,8 @@ func scaleObservers(o Observation) []Action {
 	var slots []*Claim
 	corrupt := corruptObserver(o)
 	for _, c := range observerSlots(o) {
-		if c == corrupt || !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) {
+		lost := !c.Deleting && o.unmountable(c, o.pod(c.NodeID))
+		if c == corrupt || lost {
 			// Give up this disk. No data is lost, because other members have the same records.
 			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		} else {
@@ -66,7 +67,11 @@ func corruptObserver(o Observation) *Claim {
 	recent := func(c Claim) bool {
 		return c.NodeID >= v1alpha1.FirstObserverID && c.ParkedAs == ParkedReplaced && o.Now.Sub(c.ParkedAt) < cooldownSameID
 	}
-	if i < 0 || !LeaderConfirmed(o) || !revisionProven(o) || slices.ContainsFunc(o.Claims, recent) {
+	if i < 0 {
+		return nil
+	}
+	dispensable := LeaderConfirmed(o) && revisionProven(o)
+	if !dispensable || slices.ContainsFunc(o.Claims, recent) {
 		return nil
 	}
 	return slots[i]
@@ -82,16 +87,27 @@ func spareClaims(o Observation) []*Claim {
 	var spare []*Claim
 	for i := range o.Claims {
 		c := &o.Claims[i]
-		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && (c.FormattedFor == "" || c.FormattedFor == c.UID)
-		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name of the new Pod
-		held := p != nil && (p.Silent || o.onLostNode(p))
-		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && !c.Pending &&
-			ours && o.Want.Matches(*c) && !used {
+		if !c.ofRemovedObserver() {
+			continue
+		}
+		notCopied := c.FormattedFor == "" || c.FormattedFor == c.UID
+		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && notCopied
+		hasVolume := !c.Deleting && !c.VolumeLost && !c.Pending
+		fits := hasVolume && o.Want.Matches(*c)
+		p := o.pod(c.NodeID)
+		nameBlocked := p != nil && o.unreachable(p) // by an old Pod on a lost node
+		hasSuccessor := slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked })
+		idTaken := nameBlocked || hasSuccessor || o.entry(c.NodeID) != nil
+		if ours && fits && !idTaken {
 			spare = append(spare, c)
 		}
 	}
 	return spare
+}
+
+// ofRemovedObserver reports whether a scale-down has parked this observer's PVC.
+func (c *Claim) ofRemovedObserver() bool {
+	return c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced
 }
 
 // observersMayExist reports whether observers' PVCs may be created. The function adopt treats such a
@@ -112,10 +128,11 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
 		}
 	}
+	if !o.Want.DeleteWhenScaled || gateLeader(o).Reason != "" { // without a leader, an observer's log may be the best one left
+		return acts
+	}
 	for _, c := range o.Claims {
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && o.Want.DeleteWhenScaled &&
-			o.pod(c.NodeID) == nil &&
-			gateLeader(o).Reason == "" { // without a leader, its log may be the best one left
+		if c.ofRemovedObserver() && !c.Deleting && o.pod(c.NodeID) == nil {
 			acts = append(acts, DeleteClaim{c.Name, c.UID, c.NodeID})
 		}
 	}

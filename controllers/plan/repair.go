@@ -53,15 +53,17 @@ func replaceNonContributing(o Observation) (Step, bool) {
 	leaving := voterTerminating(o)
 	for _, m := range members(o) {
 		p := m.pod
-		if p == nil || p.Terminating || (leaving && !m.observer) {
+		waitsItsTurn := leaving && !m.observer
+		if !p.stays() || waitsItsTurn {
 			continue
 		}
+		cannotStart := !p.Running && p.stuck() && !o.starting(p)
 		switch {
-		case m.claim != nil && m.claim.Deleting: // keep the Pod: deleting it would let the PVC's deletion finish
+		case m.claimDeleting(): // keep the Pod: deleting it would let the PVC's deletion finish
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
-		case !p.Running && p.stuck() && !o.starting(p) && o.outdated(p) && mayReplaceBroken(o, m):
+		case cannotStart && o.outdated(p) && mayReplaceBroken(o, m):
 			acts := check(o, m)
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.Token, p.Problem)), acts...)
@@ -120,7 +122,7 @@ func noQuorum(o Observation) (Step, bool) {
 	able := 0
 	vs := voterSet(o)
 	for _, m := range vs {
-		if reason, _ := o.fault(m.pod); m.pod != nil && m.pod.Running && !m.pod.Silent && !m.pod.Terminating && reason == "" {
+		if reason, _ := o.fault(m.pod); m.pod.mayServe() && reason == "" {
 			able++
 		}
 	}

@@ -22,13 +22,16 @@ func Budget(o Observation) int {
 	}
 	pods := len(runningLeavers(o))
 	for _, m := range wanted(o) {
-		if !LeaderConfirmed(o) || o.entry(m.id) != nil || m.pod == nil || m.pod.Running || o.unready(m.pod) < problemGrace {
+		joiner := LeaderConfirmed(o) && o.entry(m.id) == nil
+		failsToStart := m.pod != nil && !m.pod.Running && o.unready(m.pod) >= problemGrace
+		if !joiner || !failsToStart {
 			pods++
 		}
 	}
 	// A single voter may be evicted, unless its PVC is being deleted: then the only log would go with the Pod.
-	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting)
-	if alone || kept > majority(o) || o.Identity == nil || !o.Identity.Sealed {
+	alone := len(voters) == 1 && !voters[0].claimDeleting()
+	notStarted := o.Identity == nil || !o.Identity.Sealed
+	if alone || kept > majority(o) || notStarted {
 		pods--
 	}
 	return max(pods, 0)
@@ -40,7 +43,7 @@ func runningLeavers(o Observation) []Pod {
 	var left []Pod
 	stay := wanted(o)
 	for _, p := range o.Pods {
-		if p.NodeID < v1alpha1.FirstObserverID && p.Running && !p.Terminating && !slices.ContainsFunc(stay, func(m member) bool { return m.id == p.NodeID }) {
+		if p.NodeID < v1alpha1.FirstObserverID && p.keepsRunning() && !slices.ContainsFunc(stay, func(m member) bool { return m.id == p.NodeID }) {
 			left = append(left, p)
 		}
 	}
