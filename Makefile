@@ -263,6 +263,7 @@ RUNS ?= 10
 e2e: ## Test real processes and Pods with kills, power failures, lost disks, upgrades and a release install (root)
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
 	@hack/demo/run --faults
+	@hack/demo/run --volumes
 	@hack/demo/upgrade
 	@hack/release/try
 

@@ -59,6 +59,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `DIRECTORY` with the MetadataQuorum")
 	flags.StringVar(&o.newImage, "new-image", "", "the target `IMAGE` of the rolling update")
 	faultStory := flags.Bool("faults", false, "instead, inject faults")
+	volumeStory := flags.Bool("volumes", false, "instead, start quorums on missing, scarce and retained volumes")
 	timeFiles := flags.Bool("files", false, "instead, measure the time from a write to a file, beside a mounted ConfigMap")
 	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
 	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
@@ -78,6 +79,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	switch {
 	case *faultStory:
 		steps, title = faults, "e2e"
+	case *volumeStory:
+		steps, title = volumes, "volumes"
 	case *timeFiles:
 		steps, title = fileBenchmark, "files"
 	case *oldRelease != "":
@@ -90,7 +93,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer d.close()
-	d.eager = !*faultStory
+	d.eager = !*faultStory && !*volumeStory
 
 	for i, s := range steps {
 		d.printf("== step %d/%d: %s", i+1, len(steps), s.name)

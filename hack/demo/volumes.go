@@ -1,0 +1,243 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// volumes lists the steps of `make e2e` that are about PVs. They do only what the manual and the messages say. This file has
+// the first deployments, and retained.go the quorum that comes back from its PVs.
+var volumes = []step{
+	{"install the operator", (*demo).install},
+	{"room for one member, and nodes that come later", (*demo).scarceNodes},
+	{"one volume for three voters", (*demo).scarceVolumes},
+	{"a wrong StorageClass, and then the right one", (*demo).wrongClass},
+	{"replace a voter, and keep its PV", (*demo).replaceVoter},
+	{"delete the namespace, and adopt the PVs", (*demo).adoptReleased},
+	{"a new quorum binds the PVs, and its spec changes", (*demo).bindOldVolumes},
+	{"an empty quorum forms before the PVs are adopted", (*demo).adoptAfterEmptyQuorum},
+}
+
+// staticClass is a StorageClass without a provisioner. Its PVs are directories that only one node can mount.
+const (
+	staticClass   = "demo-static"
+	staticStorage = "storage: {storageClassName: " + staticClass + "}"
+	staticDir     = "/var/lib/localkube/static"
+	staticPV      = `
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: %[1]s}, provisioner: kubernetes.io/no-provisioner,
+ volumeBindingMode: WaitForFirstConsumer}
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: %[2]s, labels: {demo: static}}
+spec:
+  storageClassName: %[1]s
+  capacity: {storage: 1Gi}
+  accessModes: [ReadWriteOnce]
+  hostPath: {path: %[3]s}
+  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[4]s]}]}]}}
+---`
+)
+
+// applyQuorum applies the namespace and a quorum with these additional fields in its spec.
+func (d *demo) applyQuorum(ctx context.Context, fields ...string) error {
+	d.name = "orders"
+	d.printf("   spec: {%s}", strings.Join(fields, ", "))
+	return d.apply(ctx, fmt.Sprintf(`---
+{apiVersion: v1, kind: Namespace, metadata: {name: %[1]s, labels: {pod-security.kubernetes.io/enforce: restricted}}}
+---
+apiVersion: kraft-operator.io/v1alpha1
+kind: MetadataQuorum
+metadata: {name: %[2]s, namespace: %[1]s}
+spec: {security: {mode: TLS}, rollout: {minReadySeconds: 1}, %[3]s}
+`, d.namespace, d.name, strings.Join(fields, ", ")))
+}
+
+// addStaticVolumes creates one PV on each of the nodes, which may repeat. mode is that of their directories, which belong to root.
+func (d *demo) addStaticVolumes(ctx context.Context, mode os.FileMode, nodes ...string) error {
+	manifest := "---"
+	for i, node := range nodes {
+		name := fmt.Sprintf("%s-%d", node, i)
+		dir := filepath.Join(staticDir, name)
+		if err := errors.Join(os.MkdirAll(dir, 0o750), os.Chmod(dir, mode)); err != nil {
+			return err
+		}
+		manifest += fmt.Sprintf(staticPV, staticClass, name, dir, node)
+	}
+	return d.apply(ctx, manifest)
+}
+
+// removeStaticVolumes deletes the namespace, and the PVs of addStaticVolumes with their data.
+func (d *demo) removeStaticVolumes(ctx context.Context) error {
+	if err := d.deleteNamespace(ctx); err != nil {
+		return err
+	}
+	return errors.Join(d.kubectl(ctx, "delete", "pv", "--selector=demo=static"), os.RemoveAll(staticDir))
+}
+
+// setRoom sets how many members fit on a node, as an extended resource that each of them requests.
+func (d *demo) setRoom(ctx context.Context, members int, nodes ...string) error {
+	for _, node := range nodes {
+		patch := fmt.Sprintf(`{"status":{"capacity":{"example.com/room":"%d"}}}`, members)
+		if err := d.kubectl(ctx, "patch", "node", node, "--subresource=status", "--type=merge", "-p", patch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scarceNodes starts a quorum while only one node has room, for one member. That node has enough volumes for all three.
+func (d *demo) scarceNodes(ctx context.Context) (string, error) {
+	err := errors.Join(d.removeStaticVolumes(ctx), d.setRoom(ctx, 1, "node-1"), d.setRoom(ctx, 0, "node-2", "node-3"),
+		d.addStaticVolumes(ctx, 0o777, "node-1", "node-1", "node-1", "node-2", "node-3"))
+	if err != nil {
+		return "", err
+	}
+	const needsRoom = "podTemplate: {spec: {containers: [{name: quorum, resources: {limits: {example.com/room: 1}}}]}}"
+	if err := d.applyQuorum(ctx, staticStorage, needsRoom); err != nil {
+		return "", err
+	}
+	if err := d.awaitFormatted(ctx); err != nil {
+		return "", err
+	}
+	// A change of the spec replaces the format Pods, and must not free the place either.
+	if err := d.applyQuorum(ctx, staticStorage, needsRoom, "config: {log.format: json}"); err != nil {
+		return "", err
+	}
+	if err := d.keepsVolumes(ctx, 1); err != nil {
+		return "", err
+	}
+	begun := time.Now()
+	if err := d.setRoom(ctx, 1, "node-2", "node-3"); err != nil {
+		return "", err
+	}
+	mq, err := d.settled(ctx, 5*time.Minute)
+	if err != nil {
+		return "", err
+	}
+	if !apimeta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionFaultTolerant) {
+		return "", fmt.Errorf("the voters are not spread: %+v", mq.Status.Members)
+	}
+	return fmt.Sprintf("one volume was bound until the nodes came; ready on three nodes %s later", seconds(time.Since(begun))), d.removeStaticVolumes(ctx)
+}
+
+// scarceVolumes starts three voters on one PV, which at first only root may write, and then lowers voters.replicas.
+func (d *demo) scarceVolumes(ctx context.Context) (string, error) {
+	if err := errors.Join(d.addStaticVolumes(ctx, 0o755, "node-1"), d.applyQuorum(ctx, staticStorage)); err != nil {
+		return "", err
+	}
+	if err := d.awaitMessage(ctx, "NOT_WRITABLE"); err != nil {
+		return "", err
+	}
+	if err := os.Chmod(filepath.Join(staticDir, "node-1-0"), 0o777); err != nil { //nolint:gosec // members run as another user
+		return "", err
+	}
+	if err := d.awaitFormatted(ctx); err != nil {
+		return "", err
+	}
+	before, err := d.boundVolumes(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := d.applyQuorum(ctx, staticStorage, "voters: {replicas: 1}"); err != nil {
+		return "", err
+	}
+	if _, err := d.settled(ctx, 5*time.Minute); err != nil {
+		return "", err
+	}
+	if after, err := d.boundVolumes(ctx); err != nil || !maps.Equal(before, after) {
+		return "", errors.Join(err, fmt.Errorf("the PVCs and PVs are %v, want %v", after, before))
+	}
+	return "FormatFailed named NOT_WRITABLE; one voter runs on the PVC that was formatted for three", d.removeStaticVolumes(ctx)
+}
+
+// wrongClass corrects a StorageClass that does not exist with kubectl apply alone. The quorum stays for the next steps.
+func (d *demo) wrongClass(ctx context.Context) (string, error) {
+	if err := errors.Join(d.removeRetainedVolumes(ctx), d.applyQuorum(ctx, "storage: {storageClassName: typo}")); err != nil {
+		return "", err
+	}
+	if err := d.awaitMessage(ctx, "check storageClassName (typo)"); err != nil {
+		return "", err
+	}
+	begun := time.Now()
+	if err := d.applyQuorum(ctx); err != nil {
+		return "", err
+	}
+	mq, err := d.settled(ctx, 5*time.Minute)
+	if err != nil {
+		return "", err
+	}
+	d.voters = mq.Status.Quorum.Size
+	return "ready " + seconds(time.Since(begun)) + " after the correction", nil
+}
+
+// awaitMessage waits until the condition Ready says the text about the current spec.
+func (d *demo) awaitMessage(ctx context.Context, text string) error {
+	return d.wait(ctx, 3*time.Minute, func(ctx context.Context) (string, error) {
+		mq, err := d.quorum(ctx)
+		if err != nil {
+			return "", err
+		}
+		c := apimeta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
+		if c == nil || c.ObservedGeneration != mq.Generation || !strings.Contains(c.Message, text) {
+			return fmt.Sprintf("a message with %q", text), nil
+		}
+		return "", nil
+	})
+}
+
+// awaitFormatted waits until one of the static volumes is formatted.
+func (d *demo) awaitFormatted(ctx context.Context) error {
+	return d.wait(ctx, 3*time.Minute, func(ctx context.Context) (string, error) {
+		formatted, err := filepath.Glob(filepath.Join(staticDir, "*", "meta.properties"))
+		if err != nil || len(formatted) > 0 {
+			return "", err
+		}
+		_, err = d.quorum(ctx)
+		return "a formatted volume", err
+	})
+}
+
+// boundVolumes returns the UIDs of the quorum's bound PVCs by the names of their PVs. It leaves out PVCs that are being deleted.
+func (d *demo) boundVolumes(ctx context.Context) (map[string]string, error) {
+	var claims corev1.PersistentVolumeClaimList
+	if err := d.kube.List(ctx, &claims, client.InNamespace(d.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: d.name}); err != nil {
+		return nil, err
+	}
+	bound := map[string]string{}
+	for _, c := range claims.Items {
+		if c.Spec.VolumeName != "" && c.DeletionTimestamp == nil {
+			bound[c.Spec.VolumeName] = string(c.UID)
+		}
+	}
+	return bound, nil
+}
+
+// keepsVolumes checks for half a minute that exactly n volumes are bound, always to the same PVCs.
+func (d *demo) keepsVolumes(ctx context.Context, n int) error {
+	first, err := d.boundVolumes(ctx)
+	if err != nil {
+		return err
+	}
+	d.printf("   watch for 30 s that %s stay bound", slices.Sorted(maps.Keys(first)))
+	for range 30 {
+		time.Sleep(time.Second)
+		if now, err := d.boundVolumes(ctx); err != nil || len(now) != n || !maps.Equal(first, now) {
+			return errors.Join(err, fmt.Errorf("the bound volumes are %v, want %d, and still %v", now, n, first))
+		}
+	}
+	return nil
+}
