@@ -131,7 +131,10 @@ func lz4Blocks(flags byte, blocks ...[]byte) []byte {
 	return slices.Concat([]byte{0x04, 0x22, 0x4d, 0x18, flags, 0x40, checksum}, slices.Concat(blocks...), []byte{0, 0, 0, 0})
 }
 
-func lz4Stored(p []byte) []byte    { return append(le.AppendUint32(nil, 1<<31|uint32(len(p))), p...) }
+func lz4Stored(p []byte) []byte {
+	return append(le.AppendUint32(nil, 1<<31|uint32(len(p))), p...)
+}
+
 func lz4Sized(block []byte) []byte { return append(le.AppendUint32(nil, uint32(len(block))), block...) }
 
 // lz4Around returns a record whose value, of the given size, is the content of a block.
@@ -186,7 +189,8 @@ type zstdBlock struct {
 	content []byte
 }
 
-func zstdRaw(size int) zstdBlock { return zstdBlock{0, letters(size)} }
+// zstdRaw16 gives later blocks 16 bytes to copy from.
+var zstdRaw16 = zstdBlock{0, letters(16)}
 
 func zstdCut(p []byte) (blocks []zstdBlock) {
 	for content := range slices.Chunk(p, 128<<10) {

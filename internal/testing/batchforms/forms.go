@@ -50,8 +50,8 @@ func Portable() []Form {
 		form("two frames", record.Zstd, slices.Concat(zstdFrame(head), zstdFrame(tail))),
 		form("skippable frames", record.Zstd, slices.Concat(skippableFrame, zstdFrame(r), skippableFrame)),
 		form("a window of 32 MiB", record.Zstd, zstdStream(r, zstd.WithWindowSize(32<<20))),
-		form("offsets with the accuracy log 8", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw(16), zstdWithOffsetLog(8)))),
-		form("the recent offset minus 1", record.Zstd, zstdAround(22, zstdBlocks(zstdRaw(16), zstdMatch(3+2), zstdMatch(3)))),
+		form("offsets with the accuracy log 8", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw16, zstdWithOffsetLog(8)))),
+		form("the recent offset minus 1", record.Zstd, zstdAround(22, zstdBlocks(zstdRaw16, zstdMatch(3+2), zstdMatch(3)))),
 	}
 }
 
@@ -79,8 +79,8 @@ func NotPortable() []Form {
 		form("an empty compressed block", record.LZ4, lz4Blocks(0x60, lz4Sized([]byte{0}), lz4Stored(recordOf(nil)))),
 		form("a block that ends with four literals", record.LZ4, lz4Around(15, lz4Block([]sequence{{1, 1, 10}}, 4))),
 
-		form("offsets with the accuracy log 9", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw(16), zstdWithOffsetLog(9)))),
-		form("the offset 0", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw(16), zstdMatch(3)))),
+		form("offsets with the accuracy log 9", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw16, zstdWithOffsetLog(9)))),
+		form("the offset 0", record.Zstd, zstdAround(19, zstdBlocks(zstdRaw16, zstdMatch(3)))),
 		form("a block that is larger than its frame", record.Zstd, zstdAround(1, zstdSingleSegment(1, zstdBlock{2, []byte{1 << 3, 'a', 0}}))),
 	}
 }

@@ -149,7 +149,7 @@ func (g *Generator) lz4() []byte {
 func (g *Generator) zstdFrames() []byte {
 	frame := pick(g.rng, g.zstd...).EncodeAll(Text(g.rng, g.size(13)), nil)
 	if g.rng.IntN(5) == 0 {
-		blocks := []zstdBlock{zstdRaw(16)}
+		blocks := []zstdBlock{zstdRaw16}
 		for range g.size(3) {
 			blocks = append(blocks, zstdMatch(byte(g.size(3))))
 		}
