@@ -224,7 +224,7 @@ func (l *Loop) syncLeadership() {
 		}
 		l.members.setSelf(l.now(), epoch, l.replica.BelowReserve())
 		if l.now() >= l.nextPrune {
-			l.members.prune(l.now(), epoch, l.replica.Status().Voters, l.maxReaderLag())
+			l.members.prune(l.now(), epoch, l.replica.Status().Voters, l.cfg.FetchTimeout)
 			l.nextPrune = l.now().Add(beatEvery)
 		}
 	}
