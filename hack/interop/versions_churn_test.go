@@ -24,8 +24,10 @@ var (
 const (
 	delayLimit    = 15 * time.Second
 	strandedAfter = time.Minute
-	churnRounds   = 5
-	seedsAtOnce   = 5 // a seed mostly waits
+	churnRounds   = 3
+	// Seeds share a quorum and its consumers, one after the other. That tests old consumers, and saves the CPU of starting new ones.
+	seedsPerQuorum = 5
+	quorumsAtOnce  = 4 // a seed mostly waits
 )
 
 // TestVersionsSurviveChurn changes the members at random, while consumers with default settings are busy, idle or paused. After a
@@ -35,22 +37,24 @@ func TestVersionsSurviveChurn(t *testing.T) {
 	t.Parallel()
 	results := &churnResults{longest: map[cell]time.Duration{}, late: map[string]int{}, stranded: map[string]int{}, events: map[eventKind]int{}}
 	t.Cleanup(func() { t.Logf("interop: %s", results.table(all)) })
-	turns := make(chan struct{}, seedsAtOnce)
-	for seed := *churnFrom; seed < *churnFrom+*churnSeeds; seed++ {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+	turns := make(chan struct{}, quorumsAtOnce)
+	end := *churnFrom + *churnSeeds
+	for first := *churnFrom; first < end; first += seedsPerQuorum {
+		last, variant := min(first+seedsPerQuorum, end)-1, first/seedsPerQuorum
+		t.Run(fmt.Sprintf("seeds=%d-%d", first, last), func(t *testing.T) {
 			t.Parallel()
 			turns <- struct{}{}
 			t.Cleanup(func() { <-turns })
 			var env []string
-			if seed%2 == 0 {
+			if variant%2 == 0 {
 				env = []string{"CLIENT_ACQUAINTED=1"}
 			}
 			some := all
-			if seed%4 != 0 { // only every fourth seed has consumers with a rack, which saves CPU
+			if variant%4 != 0 { // only every fourth quorum has consumers with a rack, which saves CPU
 				some = slices.DeleteFunc(slices.Clone(all), func(v clientVersion) bool { return v.rack })
 			}
-			c := &churn{audience: startAudience(t, some, env...), random: rand.New(rand.NewPCG(seed, 0))}
-			c.run()
+			c := &churn{audience: startAudience(t, some, env...)}
+			c.run(first, last)
 			results.add(c)
 		})
 	}
@@ -75,23 +79,32 @@ type event struct {
 	at   time.Time
 }
 
-// churn is the run of one seed.
+// churn runs seeds on one quorum.
 type churn struct {
 	*audience
 	random           *rand.Rand
 	running, stopped []*member // observers
 	created          int
 
+	seeds    int // that have run
 	events   []event
 	pauses   [][2]time.Time // when the applications stopped polling, and when they resumed
 	stranded []*consumer
 	starved  time.Duration // the most by which a sleep of the test overran
 }
 
-func (c *churn) run() {
-	c.apply(addObserver)
-	for i := 0; i < churnRounds && c.stranded == nil; i++ {
-		c.round()
+// run runs the seeds from first to last, but stops when a consumer is stranded.
+func (c *churn) run(first, last uint64) {
+	for seed := first; seed <= last && c.stranded == nil; seed++ {
+		c.t.Logf("%s seed %d", clock(time.Now()), seed)
+		c.random = rand.New(rand.NewPCG(seed, 0))
+		c.seeds++
+		if len(c.running) == 0 {
+			c.apply(addObserver)
+		}
+		for i := 0; i < churnRounds && c.stranded == nil; i++ {
+			c.round()
+		}
 	}
 	// A consumer can also stall when it is redirected after the last event.
 	if c.stranded == nil {
@@ -238,7 +251,7 @@ type churnResults struct {
 	seeds          int
 	events         map[eventKind]int
 	longest        map[cell]time.Duration
-	late, stranded map[string]int // seeds, by client
+	late, stranded map[string]int // quorums, by client
 	starved        time.Duration
 }
 
@@ -247,11 +260,11 @@ type cell struct {
 	after  eventKind
 }
 
-// add adds a seed, and fails its test if a consumer was late or stranded.
+// add adds the seeds of a quorum, and fails its test if a consumer was late or stranded.
 func (r *churnResults) add(c *churn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.seeds++
+	r.seeds += c.seeds
 	c.t.Logf("sleeps overran by up to %.1f s", c.starved.Seconds())
 	r.starved = max(r.starved, c.starved)
 	for _, e := range c.events {
@@ -295,7 +308,7 @@ func (r *churnResults) table(all []clientVersion) string {
 		fmt.Fprintf(w, "\t%d\t%d\n", r.late[v.name], r.stranded[v.name])
 	}
 	w.Flush()
-	fmt.Fprintf(&table, "late: seeds with a wait over %s. stranded: seeds with no record for %s. The test's sleeps overran by up to %.1f s.",
+	fmt.Fprintf(&table, "late: quorums with a wait over %s. stranded: quorums with no record for %s. The test's sleeps overran by up to %.1f s.",
 		delayLimit, strandedAfter, r.starved.Seconds())
 	return table.String()
 }

@@ -143,9 +143,14 @@ def librdkafka_reader() -> None:
 
 
 def kafka_python_reader() -> None:
-    from kafka import KafkaConsumer
+    from kafka import KafkaConsumer, TopicPartition
 
-    for m in KafkaConsumer(topic, **pure):
+    c = KafkaConsumer(**pure)
+    # If it gets a topic during its first Metadata request, kafka-python 3.0 looks it up only after five minutes.
+    while not c.partitions_for_topic(topic):
+        time.sleep(0.1)
+    c.assign([TopicPartition(topic, 0)])
+    for m in c:
         received(m.offset)
 
 
