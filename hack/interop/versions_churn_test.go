@@ -301,6 +301,9 @@ func (r *churnResults) table(all []clientVersion) string {
 	}
 	fmt.Fprintln(w, "\tlate\tstranded")
 	for _, v := range all {
+		if _, ran := r.longest[cell{v.name, addObserver}]; !ran {
+			continue
+		}
 		fmt.Fprint(w, v.name)
 		for _, kind := range eventKinds {
 			fmt.Fprintf(w, "\t%.1f", r.longest[cell{v.name, kind}].Seconds())
