@@ -185,6 +185,7 @@ func format(o Observation) (Step, bool) {
 		c := m.claim
 		onInitialClaim := c != nil && c.Name == m.initial.Claim && !c.Deleting
 		due := onInitialClaim && !m.mayRun(o)
+		outdated := fp != nil && fp.Revision != o.Revision.Name && replaceable(o)
 		switch {
 		case due && o.unwanted(c): // discardClaims deletes the Pod and the PVC
 			waits = append(waits, "the replacement of PVC "+c.Name)
@@ -194,7 +195,9 @@ func format(o Observation) (Step, bool) {
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodSucceeded && o.Identity.Sealed:
 			acts = append(acts, RecordFormatted{c.Name, c.UID}, DeleteFormatPod{fp.Name, fp.UID})
-		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o):
+		case outdated && fp.Placed && placeContested(o):
+			waits = append(waits, fp.Name)
+		case outdated:
 			// The spec has changed, perhaps to fix this Pod, so recreate the Pod from the new revision.
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodSucceeded: // the Pod stays until the record is sealed
@@ -246,6 +249,14 @@ func format(o Observation) (Step, bool) {
 // volumesPending reports whether the scheduler still has to choose a place for an initial voter's volume.
 func volumesPending(o Observation) bool {
 	return NeverStarted(o) && slices.ContainsFunc(unparked(o.Claims), func(c Claim) bool { return c.Pending })
+}
+
+// placeContested reports whether an outdated format Pod still waits for a node. It must be gone before a placed one is
+// replaced, or it would take that place at once.
+func placeContested(o Observation) bool {
+	return volumesPending(o) && slices.ContainsFunc(o.FormatPods, func(p FormatPod) bool {
+		return !p.Placed && p.Phase == corev1.PodPending && p.Revision != o.Revision.Name
+	})
 }
 
 // placeAtRisk reports whether an initial voter has a volume, but no Pod that keeps its place. That Pod must be scheduled

@@ -84,7 +84,13 @@ func TestBootstrap(t *testing.T) {
 			o:      bare(unsealed, unformatted(0, 1, 2), onlyVolume(2)),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateFormatPod{2, "c2", "u-c2", newRevision, "cluster", plan3()}},
 		},
-		"and keeps it while its format fails": {
+		"after a spec change, it keeps its Pod until the waiting ones are gone": {
+			o: bare(unsealed, unformatted(0, 1, 2), onlyVolume(0),
+				formatPod(func(p *FormatPod) { p.Phase, p.Placed, p.Revision = "Succeeded", true, oldRevision }, 0),
+				formatPod(func(p *FormatPod) { p.Phase, p.Revision = "Pending", oldRevision }, 2)),
+			reason: v1alpha1.ReasonBootstrapping, actions: []Action{DeleteFormatPod{"orders-2-format", "u-format"}},
+		},
+		"it keeps its place while its format fails": {
 			o: bare(unsealed, unformatted(0, 1, 2), onlyVolume(2), formatPod(func(*FormatPod) {}, 0),
 				formatPod(func(p *FormatPod) { p.Phase, p.Placed, p.Finished = "Failed", true, now.Add(-time.Minute) }, 2)),
 			reason: v1alpha1.ReasonFormatFailed, stalled: true, actions: []Action{CreateFormatPod{1, "c1", "u-c1", newRevision, "cluster", plan3()}},

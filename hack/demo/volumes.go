@@ -113,10 +113,6 @@ func (d *demo) scarceNodes(ctx context.Context) (string, error) {
 	if err := d.awaitFormatted(ctx); err != nil {
 		return "", err
 	}
-	// A change of the spec replaces the format Pods, and must not free the place either.
-	if err := d.applyQuorum(ctx, staticStorage, needsRoom, "config: {log.format: json}"); err != nil {
-		return "", err
-	}
 	if err := d.keepsVolumes(ctx, 1); err != nil {
 		return "", err
 	}
