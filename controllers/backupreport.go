@@ -109,7 +109,7 @@ func earlierBackup(s *scope) string {
 	history := s.backup.state.EarlierHistory
 	return fmt.Sprintf("the location holds an earlier backup with this name, history %s, and this quorum was not restored from it. "+
 		"To discard this quorum's records and restore that history, %s. "+
-		"To keep them, clone the history into another MetadataQuorum, with restore.from and restore.history. "+
+		"To keep its records in use, clone the history into another MetadataQuorum, with restore.from and restore.history. "+
 		"Once you no longer need it: kubectl exec -n %s %s -- /quorum backup delete %s --history=%s",
 		history, plan.HowToRestoreHistory(s.obs, history), s.mq.Namespace, s.backup.live.Name,
 		strings.Join(resources.LocationArgs(&s.mq.Spec.Backup.BackupLocation), " "), history)

@@ -127,6 +127,10 @@ func (o Observation) foreignDataAdvice(p *FormatPod) string {
 // HowToEnlarge tells the user how a member gets a larger volume if its StorageClass does not allow expansion.
 func HowToEnlarge(o Observation, claim string) string {
 	const way = "A new PVC gets the size in the spec, so replace the PVCs one at a time. "
+	// Only a leader can copy the log to a new volume. Without a member's Pod, nothing would even delay the deletion.
+	if canCopy := LeaderConfirmed(o) && !o.hibernates(); !canCopy && !NeverStarted(o) {
+		return "Revert the size, or wait until the quorum runs and has a leader: only then can a PVC be replaced without losing data"
+	}
 	if i := slices.IndexFunc(o.Claims, func(c Claim) bool { return c.Deleting && !c.Parked }); i >= 0 {
 		return way + fmt.Sprintf("First wait until PVC %s is gone", o.Claims[i].Name)
 	}

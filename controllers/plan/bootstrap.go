@@ -200,6 +200,9 @@ func format(o Observation) (Step, bool) {
 		case outdated:
 			// The spec has changed, perhaps to fix this Pod, so recreate the Pod from the new revision.
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
+		case fp != nil && fp.Phase == corev1.PodSucceeded && o.lostPlace(fp):
+			// The Pod has ended, as those of operators before 0.5.0 do. A new one keeps the voter's place.
+			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodSucceeded: // the Pod stays until the record is sealed
 		case fp != nil && fp.Phase == corev1.PodFailed:
 			failed = cmp.Or(failed, o.formatFailure(fp))
@@ -244,6 +247,11 @@ func format(o Observation) (Step, bool) {
 		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s", list(waits), cause)
 	}
 	return Step{}, false
+}
+
+// lostPlace reports whether a format Pod has ended while other voters' volumes still have to be placed.
+func (o Observation) lostPlace(p *FormatPod) bool {
+	return !p.Placed && len(o.Identity.Voters) > 1 && volumesPending(o)
 }
 
 // volumesPending reports whether the scheduler still has to choose a place for an initial voter's volume.

@@ -90,7 +90,11 @@ func TestBootstrap(t *testing.T) {
 				formatPod(func(p *FormatPod) { p.Phase, p.Revision = "Pending", oldRevision }, 2)),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{DeleteFormatPod{"orders-2-format", "u-format"}},
 		},
-		"it keeps its place while its format fails": {
+		"a format Pod that has ended is replaced by one that keeps the place": {
+			o:      bare(unsealed, unformatted(0, 1, 2), onlyVolume(2), formatPod(func(p *FormatPod) { p.Phase = "Succeeded" }, 2)),
+			reason: v1alpha1.ReasonBootstrapping, actions: []Action{DeleteFormatPod{"orders-2-format", "u-format"}},
+		},
+		"a voter keeps its place while its format fails": {
 			o: bare(unsealed, unformatted(0, 1, 2), onlyVolume(2), formatPod(func(*FormatPod) {}, 0),
 				formatPod(func(p *FormatPod) { p.Phase, p.Placed, p.Finished = "Failed", true, now.Add(-time.Minute) }, 2)),
 			reason: v1alpha1.ReasonFormatFailed, stalled: true, actions: []Action{CreateFormatPod{1, "c1", "u-c1", newRevision, "cluster", plan3()}},

@@ -42,8 +42,8 @@ func HowToRestore(o Observation) string {
 
 // HowToRestoreHistory is HowToRestore for a history that a restore would not choose by itself.
 func HowToRestoreHistory(o Observation, history string) string {
-	return fmt.Sprintf("run %s, set spec.restore.history to %s and spec.restore.validUntil to a time soon in the manifest, and apply it again",
-		o.deleteCommands(), history)
+	return fmt.Sprintf("run %s, set spec.restore.history to %s and spec.restore.validUntil to a time soon in the manifest, and apply it again. %s",
+		o.deleteCommands(), history, retainFirst)
 }
 
 func (r *Restore) expired(now time.Time) bool {

@@ -323,3 +323,19 @@ func TestAVolumeThatCannotGrowIsReplacedAsAdvised(t *testing.T) {
 		}
 	}
 }
+
+// Without a leader, nothing replaces a deleted PVC, so following the advice for one voter after another would erase the quorum.
+func TestNoAdviceToDeleteAPVCOfAHibernatedQuorum(t *testing.T) {
+	m := formed(t, 3)
+	claim := m.claimOf(0).Name
+	m.want.Hibernated = true
+	check := func() {
+		t.Helper()
+		if advice := HowToEnlarge(m.observe(), claim); strings.Contains(advice, "kubectl") {
+			t.Errorf("advice with %d Pods: %s", len(m.pods), advice)
+		}
+	}
+	check()
+	m.until("the members to stop", func(Step) bool { return len(m.pods) == 0 })
+	check()
+}
