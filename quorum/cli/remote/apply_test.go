@@ -84,6 +84,8 @@ func TestApplyRefusesWithNothingWritten(t *testing.T) {
 			{one + " --prefix f/ --wait sidecars", "expected the HOST:PORT"},
 			{one + " --prefix f/ --exclude [", "expected a pattern"},
 			{one + " --prefix f/ --include **/x", "** is not supported"},
+			{one + " --prefix f/ --exclude *.{md,yaml}", "repeat the flag"},
+			{one + " --prefix f/ --exclude *.md,*.yaml", "repeat the flag"},
 			{one + " --prefix f/ --watch --prune", "needs a directory that is replaced atomically"},
 			{one + " --prefix f/ --prune --exclude *", "it has no files"},
 			{directory(t, ".gitkeep=", "d/.env=") + " --prefix f/ --prune --include .*", "it has no files"},

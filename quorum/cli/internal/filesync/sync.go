@@ -94,7 +94,7 @@ func (s *syncer) readiness(writeErr error) error {
 func (s *syncer) checkRequired(has func(name string) bool) error {
 	for _, name := range s.Require {
 		if !has(name) {
-			return fmt.Errorf("the required file %q is missing: apply it to the prefix %q", name, s.Prefix)
+			return fmt.Errorf("the required file %q is missing: write the key %q, or correct --require", name, s.Prefix+name)
 		}
 	}
 	return nil

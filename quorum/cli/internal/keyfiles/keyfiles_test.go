@@ -415,7 +415,7 @@ func TestRead(t *testing.T) {
 		"..data leads to .git":  {".git/config=token ..data>.git", `"config" leads into .git`},
 		"a link out":            {"../secret=1 a>../secret", `"a" links to "../secret"`},
 		"..data leads out":      {"../other/a=1 ..data>../other", "escapes"},
-		"a broken link":         {"a>none", `"a" links to "none"`},
+		"a broken link":         {"a>none", `"a" links to "none", which does not exist`},
 		"a loop":                {"d/up>..", `"d/up" links to a directory above itself`},
 		"a name that is no key": {"..x=1", "reserved"},
 	} {

@@ -118,11 +118,7 @@ func (r *treeReader) visit(name string, parents []fs.FileInfo) error {
 	full := path.Join(r.Source.Version, name)
 	info, err := r.root.Stat(full)
 	if err != nil {
-		if target, linkErr := r.root.Readlink(full); linkErr == nil {
-			return fmt.Errorf("%q links to %q: a link must be relative, and lead to a file within the directory; "+
-				"apply a copy without links (cp -RL DIR COPY)", name, target)
-		}
-		return err
+		return r.explainLink(name, err)
 	}
 	switch {
 	case info.Mode().IsRegular():
@@ -152,6 +148,19 @@ func (r *treeReader) visit(name string, parents []fs.FileInfo) error {
 		}
 	}
 	return nil
+}
+
+// explainLink adds advice to the error of following a name, if that name is a link.
+func (r *treeReader) explainLink(name string, err error) error {
+	target, linkErr := r.root.Readlink(path.Join(r.Source.Version, name))
+	switch {
+	case linkErr != nil:
+		return err
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%q links to %q, which does not exist: remove the link, or leave it out with --exclude", name, target)
+	}
+	return fmt.Errorf("%q links to %q: a link must be relative, and lead to a file within the directory; "+
+		"apply a copy without links (cp -RL DIR COPY)", name, target)
 }
 
 func (r *treeReader) visitIfSelected(name string, e fs.DirEntry, parents []fs.FileInfo) error {

@@ -39,6 +39,9 @@ func CheckGlob(glob string) error {
 	if strings.Contains(glob, "**") {
 		return errors.New("** is not supported: a pattern without a slash matches at any depth, and a directory covers its files")
 	}
+	if strings.Contains(glob, ",") && strings.ContainsAny(glob, "{*") {
+		return errors.New("lists are not supported: repeat the flag for each pattern, and write ? for a comma in a name")
+	}
 	return nil
 }
 
