@@ -93,6 +93,9 @@ func upShared(ctx context.Context, c *cluster) (leader *member, ours bool, err e
 const (
 	startPrefixes = 10
 	startTables   = 1000
+	// loadingAtOnce limits the tables that are loading. More would wait for this process's CPU, take that for a silent
+	// leader, and add to the load by probing the other voters.
+	loadingAtOnce = 50
 	// stepTimeout ends a step on a machine that is too busy for its clients, whose retries then keep it busy.
 	stepTimeout = time.Minute
 )
@@ -124,7 +127,7 @@ func loadBesideOthers(ctx context.Context, c *cluster) (figures, error) {
 	}
 	tables := startTables
 	if !filters(ctx, leader) {
-		tables = 50 // each downloads everything
+		tables = loadingAtOnce // each downloads everything
 	}
 	full, err := startTogether(ctx, c, leader, tables)
 	if err != nil {
@@ -163,7 +166,7 @@ func timeGets(ctx context.Context, c *cluster, leader *member) (float64, error) 
 	return quantile(took, 0.5), nil
 }
 
-// startTogether opens tables at once, beside one writer. The tables stay open until the last has loaded.
+// startTogether opens tables as fast as they load, beside one writer. The tables stay open until the last has loaded.
 func startTogether(ctx context.Context, c *cluster, leader *member, n int) (figures, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -183,9 +186,13 @@ func startTogether(ctx context.Context, c *cluster, leader *member, n int) (figu
 	cpuBefore := c.cpu()
 	f, err := l.during(func() {
 		var opening sync.WaitGroup
-		began := now()
+		began, slots := now(), make(chan struct{}, loadingAtOnce)
 		for i := range n {
-			opening.Go(func() { tables[i], failures[i] = openPrefix(ctx, c, leader, appPrefix(i%startPrefixes), &counted) })
+			slots <- struct{}{}
+			opening.Go(func() {
+				tables[i], failures[i] = openPrefix(ctx, c, leader, appPrefix(i%startPrefixes), &counted)
+				<-slots
+			})
 		}
 		opening.Wait()
 		took = now() - began
@@ -367,8 +374,11 @@ func (quorum) getOnce(ctx context.Context, c *cluster, leader *member, key strin
 }
 
 func (quorum) watchPrefixes(c *cluster, leader *member, prefixes int, counted *traffic) reading {
+	slots := make(chan struct{}, loadingAtOnce)
 	return func(ctx context.Context, i int, got func(int, []byte)) error {
+		slots <- struct{}{}
 		t, err := openPrefix(ctx, c, leader, appPrefix(i%prefixes), counted)
+		<-slots
 		if err != nil {
 			return err
 		}
