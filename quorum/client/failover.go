@@ -17,6 +17,9 @@ import (
 const (
 	stallAfter    = 300 * time.Millisecond // a request is overdue after this long without a byte of its response
 	probeInterval = 100 * time.Millisecond
+	// probeEagerlyFor covers an election. A member that is silent for longer while it still leads is probably overloaded, so
+	// the probes of its many clients back off.
+	probeEagerlyFor = 3 * time.Second
 	// avoidFor is how long the client does not dial a member whose requests it has aborted, unless that
 	// member becomes the leader.
 	avoidFor = 2 * time.Second

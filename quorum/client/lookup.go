@@ -20,7 +20,7 @@ func (q *requester) probe(ctx context.Context, address string, report func(topol
 			for err == nil {
 				report(t)
 				err = k.during(ctx, func() (err error) {
-					if !sleep.For(ctx, probeInterval) {
+					if !sleep.For(ctx, max(probeInterval, backoff(began.Add(probeEagerlyFor)))) {
 						return ctx.Err()
 					}
 					t, err = q.metadata(k)
