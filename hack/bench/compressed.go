@@ -19,7 +19,8 @@ func compressedScenarios() (all []scenario) {
 		w.codec = codec
 		all = append(all, scenario{
 			"compressed=" + codec, "16 writers, 64 values a batch, " + codec, onlyOurs,
-			stage{workload: w}.then(commits), []row{show(rate), show(p50), show(cpu)},
+			stage{workload: w}.then(commits),
+			[]row{show(rate), show(p50), show(cpu)},
 		})
 	}
 	return all
