@@ -58,7 +58,7 @@ func TestAutoscaler(t *testing.T) {
 	repo := startFlux(t, "scaled", 9191)
 	repo.write("quorum/quorum.yaml", replace(t, read(t, "config/samples/metadataquorum.yaml"), "  observers:\n    replicas: 2\n", ""))
 	repo.write("quorum/autoscaler.yaml", replace(t, manual(t, "platforms.md", "kind: HorizontalPodAutoscaler"), "maxReplicas: 20",
-		"maxReplicas: 4\n  behavior: {scaleDown: {stabilizationWindowSeconds: 30}}"))
+		"maxReplicas: 3\n  behavior: {scaleDown: {stabilizationWindowSeconds: 60}}"))
 	repo.write("quorum/kustomization.yaml", "{namespace: scaled, resources: [quorum.yaml, autoscaler.yaml]}")
 	repo.push("Create the quorum")
 	repo.reconcile("quorum", "quorum")
@@ -70,9 +70,9 @@ func TestAutoscaler(t *testing.T) {
 	n.kubectl("scale", "mq", "orders", "--replicas=1")
 	n.await("the autoscaler has set its minimum", orders, replicas, "2 2 2")
 
-	readers := n.openTraffic(n.client("app"), 200)
-	readers.writeEvery(10 * time.Millisecond)
-	n.await("the load has scaled the observers up", orders, replicas, "4 4 4")
+	readers := n.openTraffic(n.client("app"), 40)
+	readers.writeEvery(time.Millisecond)
+	n.await("the load has scaled the observers up", orders, replicas, "3 3 3")
 	eventually(t, "every observer serves readers", func() error { return everyObserverHasReaders(n) })
 	readers.awaitReaders()
 
@@ -85,6 +85,7 @@ func TestAutoscaler(t *testing.T) {
 		t.Errorf("after Flux has applied the quorum, its generation and label are %q, want %q", now, generation+" shop")
 	}
 
+	n.await("the load still needs all observers", orders, replicas, "3 3 3")
 	readers.writeEvery(5 * time.Second)
 	n.await("the autoscaler has scaled the observers down", orders, replicas, "2 2 2")
 	readers.awaitReaders()
