@@ -68,16 +68,16 @@ spec: {security: {mode: TLS}, rollout: {minReadySeconds: 1}, %[3]s}
 
 // addStaticVolumes creates one PV on each of the nodes, which may repeat. mode is that of their directories, which belong to root.
 func (d *demo) addStaticVolumes(ctx context.Context, mode os.FileMode, nodes ...string) error {
-	manifest := "---"
+	manifests := []string{"---"}
 	for i, node := range nodes {
 		name := fmt.Sprintf("%s-%d", node, i)
 		dir := filepath.Join(staticDir, name)
 		if err := errors.Join(os.MkdirAll(dir, 0o750), os.Chmod(dir, mode)); err != nil {
 			return err
 		}
-		manifest += fmt.Sprintf(staticPV, staticClass, name, dir, node)
+		manifests = append(manifests, fmt.Sprintf(staticPV, staticClass, name, dir, node))
 	}
-	return d.apply(ctx, manifest)
+	return d.apply(ctx, strings.Join(manifests, ""))
 }
 
 // removeStaticVolumes deletes the namespace, and the PVs of addStaticVolumes with their data.
@@ -111,6 +111,10 @@ func (d *demo) scarceNodes(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := d.awaitFormatted(ctx); err != nil {
+		return "", err
+	}
+	// A change of the spec replaces the format Pods, and must not free the place either.
+	if err := d.applyQuorum(ctx, staticStorage, needsRoom, "config: {log.format: json}"); err != nil {
 		return "", err
 	}
 	if err := d.keepsVolumes(ctx, 1); err != nil {
