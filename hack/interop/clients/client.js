@@ -71,8 +71,8 @@ async function read() {
   const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, rackId: process.env.CLIENT_RACK, ...settings })
   await consumer.connect()
   await consumer.subscribe({ topic })
+  // kafkajs rejoins its group when it moves. Without its default commits it would resume at the end, and skip records.
   await consumer.run({
-    autoCommit: false,
     eachMessage: async ({ message }) => {
       console.log('record', message.offset)
       while (existsSync(process.env.CLIENT_PAUSE ?? '')) await pause(100)
