@@ -201,7 +201,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 	},
 	{
 		name: "a leader that is removed keeps leading", within: 60, finds: []string{"ValuesNotStuck", "ReconfigurationNotStuck"},
-		edits:   []edit{{"raft/voters.go", "	return n.role == Leader && !n.isVoter() &&", "	return !BUG && n.role == Leader && !n.isVoter() &&"}},
+		edits:   []edit{{"raft/voters.go", "	return n.role == Leader && removalCommitted &&", "	return !BUG && n.role == Leader && removalCommitted &&"}},
 		arrange: reconfigured,
 	},
 	{
