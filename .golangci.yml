@@ -214,7 +214,7 @@ linters:
       - {path: '(^|/)(quorum/(server|internal/testing|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack|internal/testing)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
       - {path: '_test\.go$', text: 'time\.', linters: [forbidigo]}
-      - {path: '_test\.go$|(^|/)(quorum/(sim|internal/testing)|controllers/podrunner)/', text: 'vfs\.', linters: [forbidigo]}
+      - {path: '_test\.go$|(^|/)(quorum/(sim|internal/testing|storage/vfs)|controllers/podrunner)/', text: 'vfs|Mount', linters: [forbidigo]}
     warn-unused: true
 issues:
   max-issues-per-linter: 0
