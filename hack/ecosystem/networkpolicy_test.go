@@ -21,11 +21,11 @@ spec:
     ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
 `
 
-// stranger has valid credentials, but not the label.
-const stranger = `
+// unlabeled has valid credentials, but not the label.
+const unlabeled = `
 apiVersion: v1
 kind: Pod
-metadata: {name: stranger}
+metadata: {name: unlabeled}
 spec:
   containers:
   - name: sync
@@ -47,18 +47,18 @@ func TestNetworkPolicy(t *testing.T) {
 	r.awaitRoute("blue")
 
 	for _, n := range []namespace{r.platform, r.edge} {
-		n.apply(stranger)
-		n.await("a Pod without the label runs in "+n.name, "pod stranger", "{.status.phase}", "Running")
+		n.apply(unlabeled)
+		n.await("a Pod without the label runs in "+n.name, "pod unlabeled", "{.status.phase}", "Running")
 		get := func() error {
-			_, err := n.try("exec", "stranger", "--", "/quorum", "get", "routes/routes.yaml", "--timeout=10s", "--command-config=/etc/orders/client.properties")
+			_, err := n.try("exec", "unlabeled", "--", "/quorum", "get", "routes/routes.yaml", "--timeout=10s", "--command-config=/etc/orders/client.properties")
 			return err
 		}
 		if err := get(); err == nil || !regexp.MustCompile("connection refused|i/o timeout").MatchString(err.Error()) {
 			t.Errorf("a Pod without the label in %s gets %v, want no connection", n.name, err)
 		}
-		n.kubectl("label", "pod", "stranger", "orders-client=true")
+		n.kubectl("label", "pod", "unlabeled", "orders-client=true")
 		eventually(t, "with the label it can read", get)
-		n.kubectl("delete", "pod", "stranger")
+		n.kubectl("delete", "pod", "unlabeled")
 	}
 
 	r.platform.upgrade()
