@@ -195,11 +195,15 @@ func (o Observation) restartDue() time.Time {
 // Pod's annotation is checked as well as its creation time, because restartedAt may come from a clock
 // that differs from the API server's.
 func (o Observation) outdated(p *Pod) bool {
-	if p.Revision != o.Revision.Name && (p.NodeID >= v1alpha1.FirstObserverID || !slices.Contains(o.Revision.VotersAlike, p.Revision)) {
-		return true
-	}
 	due := o.restartDue()
-	return p.LacksSecret || p.RestartedAt.Before(due) && p.Created.Before(due)
+	olderThanRestart := p.RestartedAt.Before(due) && p.Created.Before(due)
+	return o.onOldRevision(p) || p.LacksSecret || olderThanRestart
+}
+
+// onOldRevision reports whether a Pod's revision differs from the wanted one in a way that concerns its pool.
+func (o Observation) onOldRevision(p *Pod) bool {
+	alike := p.NodeID < v1alpha1.FirstObserverID && slices.Contains(o.Revision.VotersAlike, p.Revision)
+	return p.Revision != o.Revision.Name && !alike
 }
 
 // revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
@@ -237,16 +241,23 @@ const noNodeID int32 = -1
 // failing reports whether a member other than next has the wanted revision and is not running. That
 // suggests that member next would fail with this revision too.
 func failing(o Observation, next member) bool {
-	return slices.ContainsFunc(members(o), func(m member) bool {
-		irrelevant := !next.observer && o.unplacedObserver(m)
-		if m.id == next.id || m.pod == nil || irrelevant {
-			return false
-		}
-		if m.pod.Token == foreignData && o.entry(m.id) == nil {
-			return false // a new member has bound another cluster's volume, which says nothing about the revision
-		}
-		return m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.unschedulableAnyway(m.pod)
-	})
+	return slices.ContainsFunc(members(o), func(m member) bool { return o.predictsFailure(m, next) })
+}
+
+// predictsFailure reports whether m fails with the wanted revision in a way that next may share.
+func (o Observation) predictsFailure(m, next member) bool {
+	if m.id == next.id || m.pod == nil || m.pod.Running || m.pod.Revision != o.Revision.Name {
+		return false
+	}
+	switch withoutVote := o.entry(m.id) == nil; {
+	case o.unschedulableAnyway(m.pod):
+		return false
+	case withoutVote && m.pod.Token == foreignData: // it has bound another cluster's volume
+		return false
+	case m.observer && !next.observer: // a voter that runs the revision is better evidence
+		return !o.unplacedObserver(m) && !revisionProven(o)
+	}
+	return true
 }
 
 // unplaced reports whether the scheduler finds no node for the Pod.

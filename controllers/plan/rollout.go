@@ -102,6 +102,17 @@ func settle(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
+// revisionSuspect reports a member whose failure keeps the wanted revision from voter next. While one is not
+// running, revisionForNewPod would give next its old revision again, and the rollout would restart it forever.
+func revisionSuspect(o Observation, next member) Refusal {
+	for _, m := range members(o) {
+		if o.onOldRevision(next.pod) && o.predictsFailure(m, next) {
+			return settled(o, m)
+		}
+	}
+	return crashLooping(o, next)
+}
+
 // crashLooping reports an updated member whose container has restarted. The member must stay up for
 // longer after each crash before the next member is restarted. Otherwise a memory limit that is too
 // low, for example, could reach all members before it kills the first.
@@ -182,7 +193,7 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 	if r, closed := unsafe(o, next); closed {
 		return refused(r)
 	}
-	if r := crashLooping(o, next); r.Reason != "" {
+	if r := revisionSuspect(o, next); r.Reason != "" {
 		return refused(r)
 	}
 	if o.caughtUp(next) {
@@ -210,7 +221,7 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 	if r, closed := unsafe(o, m); closed {
 		return refused(r)
 	}
-	if r := crashLooping(o, m); r.Reason != "" {
+	if r := revisionSuspect(o, m); r.Reason != "" {
 		return refused(r)
 	}
 	if len(o.View.Voters) == 1 {

@@ -164,6 +164,10 @@ func TestRollout(t *testing.T) {
 		"a restart takes a broken member first": {
 			o: quiet(restarted, waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
 		},
+		"a crashing observer does not hold back the restart of voters": {
+			o:      quiet(restarted, created(restart, 1000, 1001), crashed("", 1001)),
+			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+		},
 		"a restart in the future waits": {
 			o: quiet(want(func(w *Want) { w.RestartedAt = now.Add(time.Hour) })), reason: v1alpha1.ReasonUpToDate,
 		},
@@ -233,6 +237,19 @@ func TestBrokenMembers(t *testing.T) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", oldRevision, time.Time{}}},
+		},
+		"once a voter runs the spec, a crashing observer does not send the next voter back to the old one": {
+			o: quiet(upgrade(1000, 2), crashed("", 1000), noPod(0), func(o *Observation) {
+				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
+			}),
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}},
+		},
+		"before that, no voter is restarted while one of two updated observers crashes: it would come back outdated": {
+			o: quiet(upgrade(1000, 1001), crashed("", 1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+		},
+		"nor while a new member of the voter pool crashes": {
+			o:      build(3, 0, upgrade(), want(func(w *Want) { w.Voters = 5 }), crashingJoiners),
+			reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"of two missing Pods, only one tries a spec that no member has run": {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
@@ -328,4 +345,15 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(full(0), unready(0, 1), crashed("DISK_FULL", 2), noLeader), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
 	})
+}
+
+// crashingJoiners adds members 3 and 4 to the voter pool. They have the wanted revision, and crash.
+func crashingJoiners(o *Observation) {
+	for _, id := range []int32{3, 4} {
+		pod := runningPod(id, newRevision)
+		o.Pods = append(o.Pods, pod)
+		o.Claims = append(o.Claims, Claim{Name: pod.Claim, UID: cmpUID("u-" + pod.Claim), NodeID: id, ClusterID: "cluster", Image: "quorum:1", Initial: plan3()})
+	}
+	o.Identity.Baseline = &Baseline{Spec: 5, Set: 5}
+	crashed("", 3, 4)(o)
 }
