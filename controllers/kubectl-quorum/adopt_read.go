@@ -13,10 +13,11 @@ import (
 	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -40,7 +41,7 @@ func (a *adoption) readAll(ctx context.Context, mq *v1alpha1.MetadataQuorum, can
 			return nil, err
 		}
 		// The new claimRef reserves the PV, so no other PVC can bind it meanwhile.
-		if err := a.setClaimRef(ctx, pv.Name, &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name}); err != nil {
+		if err := a.setClaimRef(ctx, &pv, &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name}); err != nil {
 			return nil, err
 		}
 		if err := a.Create(ctx, pvc); err != nil {
@@ -189,26 +190,46 @@ func (a *adoption) release(ctx context.Context, pv *corev1.PersistentVolume) err
 	if err := a.remove(ctx, &corev1.Pod{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
 		return err
 	}
+	// A tool that manages the PV may have reset its policy since the command started.
+	var current corev1.PersistentVolume
+	if err := a.Get(ctx, client.ObjectKeyFromObject(pv), &current); err != nil {
+		return fmt.Errorf("get PV %s: %w", pv.Name, err)
+	}
+	if err := a.retain(ctx, &current); err != nil {
+		return err
+	}
 	if err := a.remove(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
 		return err
 	}
 	if pv.Spec.ClaimRef == nil {
 		return nil
 	}
-	return a.setClaimRef(ctx, pv.Name, pv.Spec.ClaimRef)
+	return a.setClaimRef(ctx, pv, pv.Spec.ClaimRef)
 }
 
-// setClaimRef changes the claimRef of a PV, provided that it still has the policy Retain.
-func (a *adoption) setClaimRef(ctx context.Context, pv string, ref *corev1.ObjectReference) error {
-	patch, err := json.Marshal([]map[string]any{
-		{"op": "test", "path": "/spec/persistentVolumeReclaimPolicy", "value": corev1.PersistentVolumeReclaimRetain},
-		{"op": "add", "path": "/spec/claimRef", "value": ref},
+// setClaimRef changes the claimRef of a PV, provided that it still has the policy Retain, and that no other PVC has claimed it
+// since it was listed.
+func (a *adoption) setClaimRef(ctx context.Context, listed *corev1.PersistentVolume, ref *corev1.ObjectReference) error {
+	own := a.objectFor(listed.Name)
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		var pv corev1.PersistentVolume
+		if err := a.Get(ctx, client.ObjectKeyFromObject(listed), &pv); err != nil {
+			return err
+		}
+		holder := pv.Spec.ClaimRef
+		free := holder == nil || equality.Semantic.DeepEqual(holder, listed.Spec.ClaimRef)
+		switch {
+		case pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain:
+			return errors.New("another program has reset its reclaim policy: suspend that program, and run this command again")
+		case !free && (holder.Namespace != own.Namespace || holder.Name != own.Name):
+			return fmt.Errorf("PVC %s in namespace %s has just claimed it: run this command again", holder.Name, holder.Namespace)
+		}
+		patch := client.MergeFromWithOptions(pv.DeepCopy(), client.MergeFromWithOptimisticLock{})
+		pv.Spec.ClaimRef = ref
+		return a.Patch(ctx, &pv, patch)
 	})
-	if err == nil {
-		err = a.Patch(ctx, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: pv}}, client.RawPatch(types.JSONPatchType, patch))
-	}
 	if err != nil {
-		return fmt.Errorf("set the claimRef of PV %s: %w", pv, err)
+		return fmt.Errorf("set the claimRef of PV %s: %w", listed.Name, err)
 	}
 	return nil
 }

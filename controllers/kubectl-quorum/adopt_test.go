@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,8 +19,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -134,23 +138,19 @@ func TestAdoptRetainsAllVolumesOfTheQuorumBeforeItRefuses(t *testing.T) {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
 	mq.Status.ClusterID = "empty"
 	pvc := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "mine", Labels: map[string]string{v1alpha1.LabelQuorum: "orders"}}}
-	scheme := runtime.NewScheme()
-	if corev1.AddToScheme(scheme) != nil || v1alpha1.AddToScheme(scheme) != nil {
-		t.Fatal("no scheme")
-	}
 	objects := []client.Object{
 		mq, pvc, pv("bound", "shop", "mine"), pv("named", "other", "x"), pv("released", "shop", "orders-1-0123abcd"),
 		pv("of-another-namespace", "other", "orders-1-0123abcd"), pv("of-another-quorum", "shop", "orders-2-1-0123abcd"),
 	}
-	c := &cluster{Client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(objects...).Build(), namespace: "shop", progress: io.Discard}
-	err := (&adoption{cluster: c, name: "orders"}).run(t.Context(), []string{"named"})
+	a := adoptionAmong(t, interceptor.Funcs{}, objects...)
+	err := a.run(t.Context(), []string{"named"})
 	for _, step := range []string{"kubectl delete mq -n shop orders", "kubectl delete pvc -n shop mine", "spec.paused: true"} {
 		if err == nil || !strings.Contains(err.Error(), step) {
 			t.Errorf("got %v, want the step %q", err, step)
 		}
 	}
 	var all corev1.PersistentVolumeList
-	if err := c.List(t.Context(), &all); err != nil {
+	if err := a.List(t.Context(), &all); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range all.Items {
@@ -158,5 +158,52 @@ func TestAdoptRetainsAllVolumesOfTheQuorumBeforeItRefuses(t *testing.T) {
 		if got := v.Spec.PersistentVolumeReclaimPolicy; (got == corev1.PersistentVolumeReclaimRetain) != want {
 			t.Errorf("PV %s has the policy %s, want Retain: %t", v.Name, got, want)
 		}
+	}
+}
+
+// adoptionAmong returns an adoption for the quorum shop/orders in a cluster with these objects.
+func adoptionAmong(t *testing.T, intercept interceptor.Funcs, objects ...client.Object) *adoption {
+	t.Helper()
+	scheme := runtime.NewScheme()
+	if corev1.AddToScheme(scheme) != nil || v1alpha1.AddToScheme(scheme) != nil {
+		t.Fatal("no scheme")
+	}
+	c := fake.NewClientBuilder().WithScheme(scheme).WithObjects(objects...).WithInterceptorFuncs(intercept).Build()
+	return &adoption{cluster: &cluster{Client: c, namespace: "shop", progress: io.Discard}, name: "orders"}
+}
+
+func TestAdoptRetainsAVolumeAgainBeforeItDeletesItsPVC(t *testing.T) {
+	earlier := &corev1.ObjectReference{Namespace: "shop", Name: "orders-1-0123abcd", UID: "earlier"}
+	listed := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: corev1.PersistentVolumeSpec{
+		PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain, ClaimRef: earlier,
+	}}
+	pvc := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: resources.AdoptedClaimName("orders", "pv")}}
+	pv := listed.DeepCopy()
+	pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
+	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: pvc.Name, UID: "own"}
+	var policyAtDeletion corev1.PersistentVolumeReclaimPolicy
+	a := adoptionAmong(t, interceptor.Funcs{Delete: func(ctx context.Context, c client.WithWatch, obj client.Object, _ ...client.DeleteOption) error {
+		if _, isPVC := obj.(*corev1.PersistentVolumeClaim); isPVC && c.Get(ctx, client.ObjectKeyFromObject(pv), pv) == nil {
+			policyAtDeletion = pv.Spec.PersistentVolumeReclaimPolicy
+		}
+		return c.Delete(ctx, obj)
+	}}, pv, pvc)
+	if err := errors.Join(a.release(t.Context(), listed), a.Get(t.Context(), client.ObjectKeyFromObject(pv), pv)); err != nil {
+		t.Fatal(err)
+	}
+	if policyAtDeletion != corev1.PersistentVolumeReclaimRetain || *pv.Spec.ClaimRef != *earlier {
+		t.Errorf("the PVC was deleted under the policy %q, and the claimRef is %v", policyAtDeletion, pv.Spec.ClaimRef)
+	}
+}
+
+func TestAdoptTakesNoVolumeFromAnotherPVC(t *testing.T) {
+	listed := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}}
+	listed.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+	pv := listed.DeepCopy()
+	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "other", Name: "database"}
+	a := adoptionAmong(t, interceptor.Funcs{}, pv)
+	err := a.setClaimRef(t.Context(), listed, &corev1.ObjectReference{Namespace: "shop", Name: "own"})
+	if err == nil || !strings.Contains(err.Error(), "PVC database in namespace other") {
+		t.Errorf("got %v, want a refusal that names the other PVC", err)
 	}
 }
