@@ -223,7 +223,7 @@ func (d *Dir) publish(name string, wanted contents, origin Origin, source *versi
 }
 
 func (d *Dir) storeOrigin(origin Origin) error {
-	if origin == d.origin {
+	if _, err := d.root.Lstat(originFile); err == nil && origin == d.origin {
 		return nil
 	}
 	text, err := json.Marshal(origin)

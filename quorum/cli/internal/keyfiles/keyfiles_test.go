@@ -367,6 +367,9 @@ func TestAResolvedVersionIsWholeOrGone(t *testing.T) {
 	}
 	ended.Store(true)
 	readers.Wait()
+	if tree, err := Read(filepath.Join(dir, dataLink), Selection{}); err != nil || len(tree.Files) != len(files) {
+		t.Errorf("after the last write, Read returned %d files, %v", len(tree.Files), err)
+	}
 }
 
 func TestForeignDirectoriesAreRefused(t *testing.T) {
@@ -384,15 +387,42 @@ func TestForeignDirectoriesAreRefused(t *testing.T) {
 	}
 }
 
+// limitFileSize makes writes of larger files fail, as on a full disk.
+func limitFileSize(t *testing.T, size uint64) (lift func()) {
+	t.Helper()
+	var limit syscall.Rlimit
+	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: size, Max: limit.Max}))
+	return func() { must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit)) }
+}
+
+func TestAFailedRepairOfADeletedDirectoryIsRepeated(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "files")
+	d := open(t, dir)
+	large := "a=" + strings.Repeat("x", 2<<20)
+	write(t, d, 7, large)
+	must(t, os.RemoveAll(dir))
+	lift := limitFileSize(t, 1<<20)
+	_, first := d.Repair()
+	_, second := d.Repair()
+	lift()
+	if repaired, err := d.Repair(); first == nil || second == nil || !repaired || err != nil {
+		t.Fatalf("on the full disk: %v and %v; afterwards: repaired %t, %v", first, second, repaired, err)
+	}
+	wantFiles(t, dir, large)
+	d.Close()
+	if origin := open(t, dir).Origin(); origin.Offset != 7 {
+		t.Errorf("the origin is %v", origin)
+	}
+}
+
 func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
 	dir := t.TempDir()
 	d := open(t, dir)
 	write(t, d, 1, "a=1", "b=1")
-	var limit syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1 << 20, Max: limit.Max}))
+	lift := limitFileSize(t, 1<<20)
 	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"p/", "c", 2})
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+	lift()
 	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"p/", "c", 2})
 	if fmt.Sprint(full) != dir+": file too large" || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
 		t.Errorf("errors %v and %v, origin %v", full, tooMany, d.Origin())

@@ -15,29 +15,37 @@ func (d *Dir) Repair() (repaired bool, err error) {
 	if !d.Written() {
 		return false, nil
 	}
-	wanted, origin := d.current.files, d.origin
-	if _, err := os.Stat(filepath.Join(d.root.Name(), lockFile)); err != nil { // the whole directory may be gone
-		reopened, err := Open(d.root.Name())
-		if err != nil {
-			return false, err
-		}
-		d.Close()
-		*d = *reopened
-		return d.Write(wanted.sorted(), origin)
+	if err := d.reopenIfGone(); err != nil {
+		return false, err
 	}
 	if err := d.setAsideForeignLinks(); err != nil {
 		return false, err
 	}
-	intact := d.current.intactFiles()
+	wanted, intact := d.current.files, d.current.intactFiles()
 	if target, _ := d.root.Readlink(dataLink); target == d.current.name && len(intact) == len(wanted) {
 		return d.tidy(nil)
 	}
 	d.spare = nil // it shares the edited files
 	edited := d.current
 	edited.damaged = true // so that it is not recycled
-	repaired, err = d.swap(wanted.sorted(), wanted, origin, &version{name: edited.name, files: intact})
+	repaired, err = d.swap(wanted.sorted(), wanted, d.origin, &version{name: edited.name, files: intact})
 	edited.damaged = false // if it is still current, the next call tries again
 	return repaired, err
+}
+
+// reopenIfGone creates and locks the directory again if its lock file is gone. The Dir still knows which files it should have.
+func (d *Dir) reopenIfGone() error {
+	if _, err := os.Stat(filepath.Join(d.root.Name(), lockFile)); err == nil {
+		return nil
+	}
+	reopened, err := Open(d.root.Name())
+	if err != nil {
+		return err
+	}
+	d.Close()
+	d.root, d.lock, d.spare = reopened.root, reopened.lock, nil
+	d.current.root = d.root
+	return nil
 }
 
 // setAsideForeignLinks frees the top-level names that link to something else. Write saves the time of reading each link.

@@ -13,7 +13,8 @@ import (
 
 // A stray is a file or directory that another program has created, such as Python's __pycache__. A Dir never deletes one.
 // A stray at the top stays where it is. One in a folder is inside a version, and moves to the next version. A stray whose
-// name a key needs, or that cannot be moved, is set aside under a name that starts with strayPrefix.
+// name a key needs, or that cannot be moved, is set aside under a name that starts with strayPrefix. The exception is a
+// version that a killed process has replaced: the next process removes it whole, with any stray that was not moved yet.
 
 // moveStrays moves the strays of a replaced version into the current one, and reports whether it could move all of them.
 func (d *Dir) moveStrays(replaced *version) bool {
