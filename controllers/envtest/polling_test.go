@@ -46,7 +46,9 @@ var _ = It("With the polling of production, the operator checks a steady quorum 
 
 	By("reaching the limit, for which Kubernetes sends no event")
 	admin.atLimit.Store(true)
+	checks = admin.leaderChecks.Load()
 	Expect(expectStalled(ctx, mq, v1alpha1.ReasonDataLimitReached)).To(ContainSubstring("400 MiB"))
+	Expect(admin.leaderChecks.Load()).To(BeNumerically("<=", checks+1), "the first check that sees the limit causes a full poll")
 	Eventually(func() any { return eventsOf(ctx, mq, v1alpha1.ReasonDataLimitReached) }).WithContext(ctx).ShouldNot(BeEmpty())
 	admin.atLimit.Store(false)
 	expectCurrent(ctx, mq)

@@ -40,8 +40,10 @@ func (s shell) received(stdin, line string) int64 {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	defer time.AfterFunc(2*time.Second, cancel).Stop()
-	if code := Run(ctx, env); code != 0 && ctx.Err() == nil {
-		s.t.Errorf("quorum %s: exit code %d: %s", line, code, stderr)
+	follows := strings.HasPrefix(line, "watch") || strings.HasPrefix(line, "sync") && !strings.HasSuffix(line, "--once")
+	code := Run(ctx, env)
+	if interrupted := ctx.Err() != nil; interrupted != follows || code != 0 {
+		s.t.Errorf("quorum %s: exit code %d, interrupted %t: %s", line, code, interrupted, stderr)
 	}
 	return received.Load()
 }

@@ -211,3 +211,24 @@ func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 		}
 	})
 }
+
+// While a leader is overloaded, all its clients probe the other voters.
+func TestProbesSlowDownAfterTheTimeOfAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		var early, late int
+		newClient(t).newRequester(nil).probe(ctx, startAcceptingLeader(t), func(topology) {
+			switch since := time.Since(began); {
+			case since < 3*time.Second:
+				early++
+			case since >= 30*time.Second:
+				late++
+			}
+		})
+		if early < 25 || late < 25 || late > 60 {
+			t.Errorf("%d probes in the first 3 s, and %d in the last 30 s; want ten a second, and then one or two", early, late)
+		}
+	})
+}

@@ -286,7 +286,7 @@ func TestEpochsLastForAThousandRecoveries(t *testing.T) {
 		if err != nil {
 			break
 		}
-		used = lowest + storage.EpochStep // the highest random amount
+		used = lowest + storage.EpochSpread // the highest random amount
 		if used < lowest || math.MaxInt32-used < storage.EpochStep {
 			t.Fatalf("recovery %d can choose epoch %d, which leaves too few for elections", recoveries, used)
 		}

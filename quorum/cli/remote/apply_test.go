@@ -20,7 +20,10 @@ import (
 // directory creates a directory from PATH=DATA.
 func directory(t *testing.T, files ...string) string {
 	t.Helper()
-	dir := t.TempDir()
+	dir, err := filepath.EvalSymlinks(t.TempDir()) // apply treats a path with a link differently
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, file := range files {
 		name, data, _ := strings.Cut(file, "=")
 		name = filepath.Join(dir, name)
