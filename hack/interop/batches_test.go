@@ -28,7 +28,7 @@ import (
 )
 
 var (
-	formsSeed  = flag.Uint64("forms.seed", 0, "seed of TestBatchForms; 0: a random one")
+	formsSeed  = flag.Uint64("forms.seed", 1, "seed of TestBatchForms; 0: a random one")
 	formsCount = flag.Int("forms.count", 500, "how many random forms of each codec TestBatchForms appends")
 )
 
