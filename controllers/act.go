@@ -560,11 +560,14 @@ func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object
 	return nil
 }
 
-// deleteFormatPod gives no grace period to a Pod whose work has succeeded. The API server does the same once the
-// kubelet has reported the Pod's phase, but that takes seconds longer, and the member waits for the PVC meanwhile.
+// deleteFormatPod gives no grace period to a Pod whose work is over. The API server does the same once the kubelet has
+// reported the Pod's phase, but that takes seconds longer, and the member waits for the PVC meanwhile.
+//
+// For any other Pod, the kubelet must confirm that it has stopped. A format that ran after the member's first vote
+// could give an emptied volume the same directory ID again.
 func (r *MetadataQuorumReconciler) deleteFormatPod(ctx context.Context, s *scope, a plan.DeleteFormatPod) error {
-	succeeded := func(p plan.FormatPod) bool { return p.UID == a.UID && p.Phase == corev1.PodSucceeded }
-	if slices.ContainsFunc(s.obs.FormatPods, succeeded) {
+	over := func(p plan.FormatPod) bool { return p.UID == a.UID && p.Phase == corev1.PodSucceeded && !p.Repeats }
+	if slices.ContainsFunc(s.obs.FormatPods, over) {
 		return r.delete(ctx, podOf(s.mq, a.Pod), a.UID, client.GracePeriodSeconds(0))
 	}
 	return r.delete(ctx, podOf(s.mq, a.Pod), a.UID)

@@ -244,9 +244,23 @@ func TestASecondPDBIsReportedWithTheNameOfOurs(t *testing.T) {
 	}
 }
 
-// A format Pod that still runs may be writing to the PVC, so it must have stopped before it disappears.
-func TestOnlyASucceededFormatPodIsDeletedAtOnce(t *testing.T) {
-	for phase, want := range map[corev1.PodPhase]bool{corev1.PodSucceeded: true, corev1.PodRunning: false, corev1.PodPending: false} {
+// A format Pod that runs, or will run again, may write to the PVC, so it must have stopped before it disappears.
+func TestOnlyAFormatPodThatCannotRunAgainIsDeletedAtOnce(t *testing.T) {
+	succeeded := corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
+		{Name: "quorum", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}},
+	}}
+	for name, c := range map[string]struct {
+		policy corev1.RestartPolicy
+		status corev1.PodStatus
+		want   bool
+	}{
+		"succeeded":              {corev1.RestartPolicyNever, succeeded, true},
+		"succeeded, and repeats": {corev1.RestartPolicyAlways, succeeded, false},
+		"running":                {corev1.RestartPolicyNever, corev1.PodStatus{Phase: corev1.PodRunning}, false},
+		"pending":                {corev1.RestartPolicyNever, corev1.PodStatus{Phase: corev1.PodPending}, false},
+	} {
+		pod := corev1.Pod{Spec: corev1.PodSpec{RestartPolicy: c.policy}, Status: c.status}
+		pod.UID = "u"
 		var options client.DeleteOptions
 		r := &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
 			Delete: func(_ context.Context, _ client.WithWatch, _ client.Object, given ...client.DeleteOption) error {
@@ -255,15 +269,15 @@ func TestOnlyASucceededFormatPodIsDeletedAtOnce(t *testing.T) {
 			},
 		})}
 		s := scopeWithRevision(t)
-		s.obs.FormatPods = []plan.FormatPod{{UID: "other", Phase: corev1.PodSucceeded}, {UID: "u", Phase: phase}}
+		s.obs.FormatPods = []plan.FormatPod{{UID: "other", Phase: corev1.PodSucceeded}, formatPodFact(&pod, 0)}
 		if err := r.execute(t.Context(), s, plan.DeleteFormatPod{Pod: "q-format-0", UID: "u"}); err != nil {
 			t.Fatal(err)
 		}
 		if options.Preconditions == nil || *options.Preconditions.UID != "u" {
-			t.Errorf("%s: the deletion does not require the Pod's UID", phase)
+			t.Errorf("%s: the deletion does not require the Pod's UID", name)
 		}
-		if got := options.GracePeriodSeconds != nil && *options.GracePeriodSeconds == 0; got != want {
-			t.Errorf("%s: deleted without a grace period: %v, want %v", phase, got, want)
+		if got := options.GracePeriodSeconds != nil && *options.GracePeriodSeconds == 0; got != c.want {
+			t.Errorf("%s: deleted without a grace period: %v, want %v", name, got, c.want)
 		}
 	}
 }

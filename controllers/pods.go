@@ -58,14 +58,18 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 	return p
 }
 
-// formatPodFact converts a one-shot Pod for the planner.
+// formatPodFact converts a format or recovery Pod for the planner.
 func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 	p := plan.FormatPod{
 		Name: pod.Name, UID: pod.UID, NodeID: nodeID, Claim: resources.ClaimOf(pod),
 		ClaimUID: types.UID(pod.Annotations[v1alpha1.AnnotationClaimUID]),
 		Revision: pod.Annotations[v1alpha1.AnnotationRevision],
 		Phase:    pod.Status.Phase, Created: pod.CreationTimestamp.Time, Terminating: pod.DeletionTimestamp != nil,
-		Hash: pod.Annotations[resources.AnnotationHash],
+		Hash: pod.Annotations[resources.AnnotationHash], Node: pod.Spec.NodeName,
+		Repeats: pod.Spec.RestartPolicy == corev1.RestartPolicyAlways,
+	}
+	if p.Terminating {
+		p.Deadline = pod.DeletionTimestamp.Time
 	}
 	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 	p.Placed = pod.Spec.NodeName != "" && !ended

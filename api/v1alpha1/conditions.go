@@ -254,7 +254,7 @@ const (
 	// LabelPool is voters or observers, depending on the node ID. It is on Pods and PVCs, including format
 	// Pods, because they determine the node of the member's volume.
 	LabelPool = "kraft-operator.io/pool"
-	// LabelFormat marks one-shot Pods that format a PVC or modify it for a recovery.
+	// LabelFormat marks Pods that format a PVC or modify it for a recovery.
 	LabelFormat = "kraft-operator.io/format"
 	// LabelLeaving marks the Pod of a voter that is being replaced. Its successor is scheduled as if that
 	// Pod were gone.

@@ -34,7 +34,7 @@ var _ = Describe("A new quorum", func() {
 			Expect(meta.IsStatusConditionTrue(live.Status.Conditions, t)).To(BeTrue(), t)
 		}
 
-		By("checking that each voter's PVC was formatted exactly once, with the planned directory id")
+		By("checking that each voter's PVC has its planned directory id and the format mark")
 		initial := 0
 		for _, pvc := range claimsOf(ctx, mq) {
 			if pvc.Annotations[v1alpha1.AnnotationDirectoryID] != "" {
@@ -45,7 +45,7 @@ var _ = Describe("A new quorum", func() {
 		}
 		Expect(initial).To(Equal(3))
 		for _, pod := range podsOf(ctx, mq) {
-			Expect(pod.Labels).NotTo(HaveKey(v1alpha1.LabelFormat), "one-shot Pods are gone")
+			Expect(pod.Labels).NotTo(HaveKey(v1alpha1.LabelFormat), "format Pods are gone")
 		}
 
 		By("checking that peers find members before they are ready, and clients only afterwards")
@@ -59,21 +59,23 @@ var _ = Describe("A new quorum", func() {
 	}, SpecTimeout(2*time.Minute))
 
 	It("does not reuse a voter's directory id on a volume that was wiped before its first start", func(ctx SpecContext) {
-		_, mq := newQuorum().start(ctx)
+		ns := newNamespace(ctx)
+		startOperator(ctx, ns)
+		member := client.ObjectKey{Namespace: ns, Name: "orders-2"}
+		runner.HoldDown(member, true)
+		mq := testQuorum(ns, "orders").create(ctx)
 
-		By("wiping a voter's volume between its format and its first start")
-		key := client.ObjectKey{}
-		Eventually(func(g Gomega) {
-			for _, pvc := range claimsOf(ctx, mq) {
-				if pvc.Annotations[v1alpha1.AnnotationFormatted] != "" && pvc.Labels[v1alpha1.LabelNodeID] == "2" {
-					key = client.ObjectKeyFromObject(&pvc)
-				}
+		By("wiping a voter's volume once its Pod exists, before its container starts")
+		Eventually(func() error { return c.Get(ctx, member, &corev1.Pod{}) }).WithContext(ctx).Should(Succeed())
+		var planned string
+		for _, pvc := range claimsOf(ctx, mq) {
+			if pvc.Labels[v1alpha1.LabelNodeID] == "2" {
+				planned = pvc.Annotations[v1alpha1.AnnotationDirectoryID]
+				Expect(runner.WipeClaim(ctx, client.ObjectKeyFromObject(&pvc))).To(Succeed())
 			}
-			g.Expect(key.Name).NotTo(BeEmpty())
-		}).WithContext(ctx).WithPolling(2 * time.Millisecond).Should(Succeed())
-		planned := claimsOf(ctx, mq)[key.Name].Annotations[v1alpha1.AnnotationDirectoryID]
-		Expect(runner.WipeClaim(ctx, key)).To(Succeed())
-		runner.KillProcess(memberPod(mq, 2))
+		}
+		Expect(planned).NotTo(BeEmpty())
+		runner.HoldDown(member, false)
 
 		By("checking that the member runs with another directory id, and is not a voter")
 		expectNewDirectoryID(ctx, mq, 2, planned)

@@ -175,7 +175,7 @@ type (
 
 // Actions on Pods.
 type (
-	// CreateFormatPod creates the one-shot Pod that runs `quorum format` on a PVC.
+	// CreateFormatPod creates the Pod that runs `quorum format` on a PVC.
 	CreateFormatPod struct {
 		NodeID   int32
 		Claim    string
@@ -193,7 +193,7 @@ type (
 		Verdict  string    // the ID of the accepted verdict, for the flag --accept
 		As       int32     // the member's node ID after the recovery
 	}
-	// DeleteFormatPod deletes a one-shot Pod that has finished, has failed or is outdated.
+	// DeleteFormatPod deletes a format or recovery Pod that has finished, has failed or is outdated.
 	DeleteFormatPod struct {
 		Pod string
 		UID types.UID

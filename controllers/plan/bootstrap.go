@@ -21,7 +21,7 @@ const formatRetry = 10 * time.Second
 //  1. Create the identity record, and then the PVCs.
 //  2. Run a format Pod on each PVC. The Pods stay, so that each keeps its voter's place on a node.
 //  3. Seal the record.
-//  4. Mark each PVC as formatted. Only then may its member start.
+//  4. Mark each PVC as formatted, and delete its format Pod. Its member starts when that Pod is gone.
 //
 // So no member of an unsealed quorum has voted, and a missing PVC may be recreated. A PVC that is missing
 // after the seal was lost, and is never recreated with the same directory ID. Older operators seal
@@ -180,6 +180,7 @@ func format(o Observation) (Step, bool) {
 	var acts []Action
 	var waits []string
 	var failed, stuck, cause string
+	var lost *FormatPod
 	for _, m := range membersOf(o, initialIDs(o)) {
 		fp := o.formatPod(m.id)
 		c := m.claim
@@ -189,6 +190,8 @@ func format(o Observation) (Step, bool) {
 		switch {
 		case due && o.unwanted(c): // discardClaims deletes the Pod and the PVC
 			waits = append(waits, "the replacement of PVC "+c.Name)
+		case fp != nil && o.formatsOnLostNode(fp):
+			lost = fp
 		case fp != nil && fp.Terminating:
 			waits = append(waits, fp.Name)
 		case fp != nil && (!due || fp.ClaimUID != c.UID): // the Pod is no longer needed, or its PVC is gone
@@ -235,6 +238,10 @@ func format(o Observation) (Step, bool) {
 		s, ok := stall(v1alpha1.ReasonFormatFailed, "%s", failed)
 		s.Actions, s.RequeueAfter = acts, formatRetry
 		return s, ok
+	case lost != nil:
+		s, ok := refused(stuckTerminating(lost.Name, lost.Node))
+		s.Actions = acts
+		return s, ok
 	case stuck != "":
 		s, ok := stall(v1alpha1.ReasonMemberNotReady, "%s", stuck)
 		s.Actions = acts
@@ -247,6 +254,11 @@ func format(o Observation) (Step, bool) {
 		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s", list(waits), cause)
 	}
 	return Step{}, false
+}
+
+// formatsOnLostNode reports whether a format Pod is still terminating long after its grace period.
+func (o Observation) formatsOnLostNode(p *FormatPod) bool {
+	return !p.Deadline.IsZero() && o.Now.Sub(p.Deadline) > problemGrace
 }
 
 // lostPlace reports whether a format Pod has ended while other voters' volumes still have to be placed.

@@ -119,6 +119,14 @@ func TestBootstrap(t *testing.T) {
 				DeleteFormatPod{"orders-0-format", "u-format"},
 			},
 		},
+		"a member does not start while the kubelet may still repeat its format": {
+			o:      build(3, 0, noPod(0), formatPod(func(p *FormatPod) { p.Phase, p.Terminating, p.Deadline = "Succeeded", true, now }, 0)),
+			reason: v1alpha1.ReasonBootstrapping,
+		},
+		"a format Pod on a lost node is named, and never force-deleted": {
+			o:      build(3, 0, noPod(0), formatPod(func(p *FormatPod) { p.Terminating, p.Deadline = true, now.Add(-2*time.Minute) }, 0)),
+			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
+		},
 		"a format that failed says so, and is tried again later": {
 			o:      build(3, 0, unformatted(0), noPod(0), formatPod(func(p *FormatPod) { p.Phase, p.Token, p.Finished = "Failed", "NOT_WRITABLE", now.Add(-time.Second) }, 0)),
 			reason: v1alpha1.ReasonFormatFailed, stalled: true,

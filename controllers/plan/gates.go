@@ -114,7 +114,7 @@ func gateOneAtATime(o Observation, among []member) Refusal {
 		case p == nil:
 			return Refusal{Reason: v1alpha1.ReasonCreatingMembers, Message: fmt.Sprintf("member %d has no Pod yet", m.id)}
 		case o.onLostNode(p):
-			return stuckTerminating(p)
+			return stuckTerminating(p.Name, p.Node)
 		case p.Terminating:
 			return Refusal{Reason: v1alpha1.ReasonMemberTerminating, Message: fmt.Sprintf("Pod %s is shutting down", p.Name)}
 		case !p.Running && m.claim != nil && m.claim.Deleting:
@@ -124,10 +124,10 @@ func gateOneAtATime(o Observation, among []member) Refusal {
 	return Refusal{}
 }
 
-func stuckTerminating(p *Pod) Refusal {
+func stuckTerminating(pod, node string) Refusal {
 	return Refusal{
 		Reason: v1alpha1.ReasonTerminatingOnLostNode, Stalled: true,
-		Message: fmt.Sprintf("Pod %s is stuck terminating: %s", p.Name, silentNode(p.Node)),
+		Message: fmt.Sprintf("Pod %s is stuck terminating: %s", pod, silentNode(node)),
 	}
 }
 

@@ -57,7 +57,7 @@ func stopMembers(o Observation) (Step, bool) {
 		return do(v1alpha1.ReasonHibernating, fmt.Sprintf("stopping %d members", len(stop.Pods)), stop)
 	}
 	if i := slices.IndexFunc(o.Pods, func(p Pod) bool { return o.onLostNode(&p) }); i >= 0 {
-		return refused(stuckTerminating(&o.Pods[i]))
+		return refused(stuckTerminating(o.Pods[i].Name, o.Pods[i].Node))
 	}
 	if len(o.Pods) > 0 {
 		return wait(v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")

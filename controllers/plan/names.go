@@ -16,7 +16,7 @@ func IdentityName(quorum string) string { return quorum + "-identity" }
 // PodName returns the name of a member's Pod, which is also its host name.
 func PodName(quorum string, nodeID int32) string { return fmt.Sprintf("%s-%d", quorum, nodeID) }
 
-// FormatPodName returns the name of the one-shot Pod that formats a member's PVC.
+// FormatPodName returns the name of the Pod that formats a member's PVC.
 func FormatPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-format", quorum, nodeID)
 }

@@ -22,7 +22,7 @@ type Observation struct {
 	Unreadable string
 	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts
 	Pods       []Pod   // member Pods, by node ID and name
-	// FormatPods are the one-shot Pods that format PVCs, by node ID.
+	// FormatPods are the Pods that format PVCs, by node ID.
 	FormatPods []FormatPod
 	// RecoverPods are the one-shot Pods that run `quorum recover`.
 	RecoverPods []FormatPod
@@ -257,7 +257,7 @@ type Pod struct {
 	Addresses   string   // the value of External.Addresses that was last published in the Pod's annotation
 }
 
-// FormatPod is a one-shot Pod that formats or recovers a PVC.
+// FormatPod is a Pod that formats or recovers a PVC.
 type FormatPod struct {
 	Name        string
 	UID         types.UID
@@ -269,6 +269,9 @@ type FormatPod struct {
 	Finished    time.Time       // when its container exited; its creation time if it failed without running
 	Created     time.Time
 	Terminating bool
+	Deadline    time.Time // when the grace period of a terminating Pod ends
+	Repeats     bool      // the kubelet runs its container again after every exit
+	Node        string
 	Placed      bool   // it has a node and has not ended, so the scheduler counts it
 	Problem     string // why the Pod does not run; see Pod.Problem
 	Detail      string // the message that goes with Problem

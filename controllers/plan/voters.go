@@ -357,7 +357,7 @@ func leaversGo(o Observation) (Step, bool) {
 	for _, p := range o.Pods {
 		if p.NodeID < v1alpha1.FirstObserverID && !slices.ContainsFunc(wanted(o), func(m member) bool { return m.id == p.NodeID }) {
 			if o.onLostNode(&p) {
-				return refused(stuckTerminating(&p))
+				return refused(stuckTerminating(p.Name, p.Node))
 			}
 			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod is deleted next", p.NodeID)
 		}
