@@ -90,6 +90,15 @@ func upShared(ctx context.Context, c *cluster) (leader *member, ours bool, err e
 	return leader, ours, err
 }
 
+// fillOthers writes the other keys. It then waits for the members' last snapshots, which delay commits on the shared disk.
+func fillOthers(ctx context.Context, c *cluster, leader *member) error {
+	if err := fill(ctx, c, leader, valuesIn(c.options.sharedMB), 1); err != nil {
+		return err
+	}
+	pause(ctx, 4*time.Second)
+	return context.Cause(ctx)
+}
+
 const (
 	startPrefixes = 10
 	startTables   = 1000
@@ -118,10 +127,9 @@ func loadBesideOthers(ctx context.Context, c *cluster) (figures, error) {
 		}
 		f[emptyStart] = empty[fullStart]
 	}
-	if err := fill(ctx, c, leader, valuesIn(c.options.sharedMB), 1); err != nil {
+	if err := fillOthers(ctx, c, leader); err != nil {
 		return nil, err
 	}
-	pause(ctx, time.Second) // for the last snapshots
 	if f[getTime], err = timeGets(ctx, c, leader); err != nil || !ours {
 		return f, err
 	}
@@ -289,7 +297,7 @@ func watchBesideOthers(ctx context.Context, c *cluster) (figures, error) {
 	if err != nil || ours && !filters(ctx, leader) { // its tables would download hundreds of gigabytes
 		return figures{}, err
 	}
-	if err := fill(ctx, c, leader, valuesIn(c.options.sharedMB), 1); err != nil {
+	if err := fillOthers(ctx, c, leader); err != nil {
 		return nil, err
 	}
 	f := figures{}
