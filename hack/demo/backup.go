@@ -114,20 +114,8 @@ func (d *demo) restoreFrom(ctx context.Context, location string) (string, error)
 	if mq.Status.Restore == nil {
 		return "", fmt.Errorf("cluster %s started empty", mq.Status.ClusterID)
 	}
-	if err := d.put(ctx, endOfStream, "good"); err != nil {
-		return "", err
-	}
-	connection, err := d.login(ctx)
-	if err != nil {
-		return "", err
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
 	d.load.ForgiveErrors() // appends may fail while the namespace is deleted
-	v, err := d.checkLoad(ctx, connection)
-	if err == nil && !v.Good() {
-		err = fmt.Errorf("after the restore: %s", v)
-	}
+	v, err := d.checkRecovered(ctx, "restore")
 	return "restored " + v.String(), err
 }
 

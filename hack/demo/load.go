@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -56,6 +57,24 @@ func standBy(ctx context.Context, client *kgo.Client) {
 		_ = client.EnsureProduceConnectionIsOpen(ctx) // a member that is away is tried again
 		time.Sleep(250 * time.Millisecond)
 	}
+}
+
+// checkRecovered requires that the quorum accepts a write after a restore or an adoption, and has every acknowledged record.
+func (d *demo) checkRecovered(ctx context.Context, after string) (load.Verdict, error) {
+	if err := d.put(ctx, endOfStream, "good"); err != nil {
+		return load.Verdict{}, err
+	}
+	connection, err := d.login(ctx)
+	if err != nil {
+		return load.Verdict{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	v, err := d.checkLoad(ctx, connection)
+	if err == nil && !v.Good() {
+		err = fmt.Errorf("after the %s: %s", after, v)
+	}
+	return v, err
 }
 
 // checkLoad reads the log from its beginning, and compares it with what was acknowledged.

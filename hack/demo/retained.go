@@ -214,18 +214,6 @@ func (d *demo) resumeOn(ctx context.Context, pvs []string) (string, error) {
 	if now := slices.Sorted(maps.Keys(bound)); err != nil || !slices.Equal(now, pvs) {
 		return "", errors.Join(err, fmt.Errorf("the quorum runs on %v, want %v", now, pvs))
 	}
-	if err := d.put(ctx, endOfStream, "good"); err != nil {
-		return "", err
-	}
-	connection, err := d.login(ctx)
-	if err != nil {
-		return "", err
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	d.verdict, err = d.checkLoad(ctx, connection)
-	if err == nil && !d.verdict.Good() {
-		err = fmt.Errorf("after the adoption: %s", d.verdict)
-	}
+	d.verdict, err = d.checkRecovered(ctx, "adoption")
 	return "back on its three PVs: " + d.verdict.String(), err
 }
