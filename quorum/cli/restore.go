@@ -32,6 +32,7 @@ func newRestore(e *Env) *cobra.Command {
 		Short: "Create the first voter of a new quorum from a backup",
 		Long: `Restore a backup into the empty directory of a member, which becomes the only voter of a new quorum with a new cluster id.
 The original quorum is not affected, and may still run. Without --to-time or --to-offset, the latest point is restored.
+An unused format with the same ids is discarded first, even if the restore then fails.
 
 Records keep their offsets, and consumer groups their positions. New records get offsets that the original never used. If the
 point is damaged, not covered or ambiguous, the command fails and names the alternatives. After an interruption, run it again.

@@ -85,7 +85,7 @@ func decodePortableGzip(src []byte) ([]byte, error) {
 	return out, nil
 }
 
-// checkSnappy allows one standard Snappy block, or the xerial framing of such blocks, whose version the clients
+// checkSnappy allows one standard Snappy block, or the xerial framing of such blocks, whose version current clients
 // ignore. src must be decodable.
 func checkSnappy(src []byte) error {
 	if !bytes.HasPrefix(src, xerialMagic) {

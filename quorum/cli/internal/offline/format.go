@@ -13,6 +13,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
@@ -76,7 +77,7 @@ it can also drop initial voters.`,
 		if fault, ok := errors.AsType[*storage.Fault](err); ok {
 			e.WriteTerminationLog(fault)
 		} else if errors.Is(err, storage.ErrDiskFull) {
-			e.WriteTerminationLog(fmt.Errorf("DISK_FULL: %w", err))
+			e.WriteTerminationLog(fmt.Errorf("%s: %w", replica.DiskFull, err))
 		}
 		return err
 	}
