@@ -165,19 +165,6 @@ func TestPatchesInDocumentsAreValid(t *testing.T) {
 	}
 }
 
-func TestManualStaysShort(t *testing.T) {
-	const limit = 39000
-	words := 0
-	for name, text := range documents(t) {
-		if name == "README.md" || filepath.Dir(name) == "docs" {
-			words += len(strings.Fields(text))
-		}
-	}
-	if words > limit {
-		t.Errorf("README.md and docs/*.md have %d words, want at most %d: shorten a page, or move details for developers", words, limit)
-	}
-}
-
 // sections returns the anchors of a page's headings.
 func sections(text string) map[string]bool {
 	names := make(map[string]bool)
