@@ -58,7 +58,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, members.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, gates.go, repair.go, observers.go, voters.go, replace.go, recover.go.
+// rollout.go, gates.go, repair.go, observers.go, voters*.go, replace.go, recover.go.
 //
 // This package is not a public API: it may change with any release.
 package plan
