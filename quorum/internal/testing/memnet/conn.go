@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -20,6 +21,8 @@ type conn struct {
 	network       *Network
 	in, out       *stream
 	local, remote netip.AddrPort
+	host          *host
+	wrote         atomic.Bool
 	once          sync.Once
 }
 
@@ -29,7 +32,10 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	n, err := c.out.write(b)
+	if first := !c.wrote.Swap(true); first && len(b) > 0 && b[0] == handshakeRecord {
+		c.host.handshake()
+	}
+	n, err := c.out.write(b, c.host.message())
 	return n, c.wrap("write", err)
 }
 
@@ -46,7 +52,7 @@ func (c *conn) Close() error {
 		_ = c.SetDeadline(time.Time{}) // stops the timers
 		c.out.update(func() {
 			c.out.writerClosed = true
-			c.out.send(nil)
+			c.out.send(nil, 0)
 		})
 		c.in.update(func() { c.in.readerClosed, c.in.packets = true, nil })
 		c.network.mu.Lock()
@@ -54,6 +60,17 @@ func (c *conn) Close() error {
 		delete(c.network.streams, c.in)
 	})
 	return nil
+}
+
+// PeerClosed reports whether the end of the stream or a reset has arrived, as POLLRDHUP does.
+func (c *conn) PeerClosed() bool {
+	s := c.in
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reset {
+		return true
+	}
+	return s.writerClosed && !s.held && len(s.packets) > 0 && !time.Now().Before(s.packets[len(s.packets)-1].arrives)
 }
 
 func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
@@ -134,7 +151,7 @@ func (s *stream) read(b []byte) (int, error) {
 	}
 }
 
-func (s *stream) write(b []byte) (written int, err error) {
+func (s *stream) write(b []byte, delay time.Duration) (written int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for written < len(b) {
@@ -149,18 +166,18 @@ func (s *stream) write(b []byte) (written int, err error) {
 			s.changed.Wait()
 		default:
 			n := min(len(b)-written, bufferBytes-s.buffered)
-			s.send(bytes.Clone(b[written : written+n]))
+			s.send(bytes.Clone(b[written:written+n]), delay)
 			written += n
 		}
 	}
 	return written, nil
 }
 
-// send queues a packet. The caller holds mu.
-func (s *stream) send(data []byte) {
-	s.packets = append(s.packets, packet{time.Now().Add(s.latency), data})
+// send queues a packet that leaves its host after a delay. The caller holds mu.
+func (s *stream) send(data []byte, delay time.Duration) {
+	s.packets = append(s.packets, packet{time.Now().Add(delay + s.latency), data})
 	s.buffered += len(data)
-	wakeAfter(s.latency, s.changed)
+	wakeAfter(delay+s.latency, s.changed)
 }
 
 // deadline is a read, write or accept deadline. When it passes, it wakes the goroutines that wait on a

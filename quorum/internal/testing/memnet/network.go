@@ -27,6 +27,7 @@ const (
 // bubble that uses it.
 type Network struct {
 	latency time.Duration
+	hosts   sync.Map // maps a netip.Addr to its *host
 
 	mu        sync.Mutex
 	names     map[string]netip.Addr
@@ -150,6 +151,7 @@ func (n *Network) HTTPClient() *http.Client {
 }
 
 func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (net.Conn, error) {
+	n.host(from).countDial()
 	to, err := n.destination(address)
 	if err != nil {
 		return nil, err
@@ -175,9 +177,9 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 	n.dials++
 	source := netip.AddrPortFrom(from, uint16(firstSourcePort+n.dials%sourcePorts))
 	out, in := n.newStream(route{from, to.Addr()}), n.newStream(route{to.Addr(), from})
-	l.backlog = append(l.backlog, &conn{network: n, in: out, out: in, local: to, remote: source})
+	l.backlog = append(l.backlog, &conn{network: n, in: out, out: in, local: to, remote: source, host: n.host(to.Addr())})
 	l.changed.Broadcast()
-	return &conn{network: n, in: in, out: out, local: source, remote: to}, nil
+	return &conn{network: n, in: in, out: out, local: source, remote: to, host: n.host(from)}, nil
 }
 
 func (n *Network) destination(address string) (netip.AddrPort, error) {
