@@ -57,6 +57,9 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// NetConn lets the transport check whether the client has hung up.
+func (c *limitedConn) NetConn() net.Conn { return c.Conn }
+
 func (c *limitedConn) Close() error {
 	c.of.mu.Lock()
 	c.of.open.Remove(c.place) // no-op if it was evicted

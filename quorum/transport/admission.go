@@ -36,7 +36,7 @@ func (s *Server) EvictIdleConn(why error) {
 // admit starts serving a new connection. At a limit it evicts an idle connection, so a client that
 // holds many idle connections cannot lock out others. It rejects the new connection only if
 // evictionCandidate finds none.
-func (s *Server) admit(conn net.Conn) {
+func (s *Server) admit(conn net.Conn, pending *Pending) {
 	ip := addressOf(conn.RemoteAddr())
 	s.mu.Lock()
 	if s.draining {
@@ -60,7 +60,7 @@ func (s *Server) admit(conn net.Conn) {
 		s.forget(silent)
 	}
 	if admitted {
-		s.add(conn, ip)
+		s.add(conn, ip, pending)
 	}
 	s.mu.Unlock()
 	if silent != nil {
@@ -68,7 +68,7 @@ func (s *Server) admit(conn net.Conn) {
 	}
 	if !admitted {
 		_ = conn.Close()
-		s.Unauthenticated.Ended(conn)
+		pending.End(net.ErrClosed)
 	}
 	if why != "" && s.Refused != nil {
 		if silent != nil {

@@ -95,6 +95,13 @@ type pacer struct {
 	full      time.Time // when the bucket will be full again
 }
 
+// refund returns one token.
+func (p *pacer) refund() {
+	if p.perSecond > 0 {
+		p.full = p.full.Add(-time.Second / time.Duration(p.perSecond))
+	}
+}
+
 // take uses one token and returns how long to wait for it.
 func (p *pacer) take(now time.Time) time.Duration {
 	if p.perSecond <= 0 {

@@ -3,7 +3,8 @@
 //   - Server accepts connections on one listener, enforces limits, and passes each frame to a handler. Kafka clients
 //     pipeline requests, so responses are sent in request order regardless of the order in which handlers finish. Part of
 //     a response may be a file section, which the kernel sends without a copy in user space.
-//   - Unauthenticated limits the connections that have not authenticated yet.
+//   - Unauthenticated limits the connections that have not authenticated yet. They compute in turns (turns.go), and for at
+//     most half of the time (duty.go).
 //   - Peers sends the core's requests to other members, over one connection each, and reports the results.
 //
 // Close waits until all goroutines have exited.

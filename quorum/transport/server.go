@@ -37,7 +37,8 @@ type Limits struct {
 	// PerIP limits the connections from one address. At the limit, a new connection evicts the longest
 	// idle one of its address.
 	PerIP int
-	// AcceptRate limits the new connections per second. Further ones wait in the kernel's backlog.
+	// AcceptRate limits the new connections per second. Further ones wait in the kernel's backlog. A connection whose
+	// client hangs up before it has authenticated does not count.
 	AcceptRate int
 	FirstByte  time.Duration // timeout from accepting a connection to its first byte
 	Frame      time.Duration // timeout for reading each 256 KiB of a request (the constant step)
@@ -89,6 +90,7 @@ type Server struct {
 	closed chan struct{}
 	budget budget
 	unread unread
+	duty   dutyCycle // for accepting connections, if Unauthenticated is nil
 	wg     sync.WaitGroup
 
 	mu        sync.Mutex
@@ -96,6 +98,7 @@ type Server struct {
 	conns     map[*Conn]struct{}
 	perIP     map[netip.Addr]int
 	nextID    uint64
+	pace      pacer // for Limits.AcceptRate
 	draining  bool
 }
 
@@ -129,6 +132,8 @@ type Conn struct {
 	once   sync.Once
 	why    error // why the connection ended; set before cancel is called
 
+	pending *Pending // nil if the Server has no Unauthenticated
+
 	protected, expendable atomic.Bool // see Protect and SetExpendable
 
 	open    atomic.Int32 // requests in flight, from their first byte to the end of their response
@@ -150,6 +155,7 @@ func (s *Server) start() {
 		s.closed = make(chan struct{})
 		s.conns = map[*Conn]struct{}{}
 		s.perIP = map[netip.Addr]int{}
+		s.pace = pacer{perSecond: s.Limits.AcceptRate}
 		s.budget = newBudget(s.Limits.QueuedBytes)
 		s.unread = unread{most: s.Limits.QueuedBytes, by: map[*Conn]*backlog{}}
 	})
@@ -168,17 +174,18 @@ func (s *Server) Serve(ln net.Listener) error {
 	s.mu.Unlock()
 	defer s.wg.Done()
 
-	pace := pacer{perSecond: s.Limits.AcceptRate}
 	for {
 		conn, err := ln.Accept()
 		switch {
 		case err == nil:
-			if !s.Unauthenticated.Enter(conn) {
+			pending, ok := s.enter(conn)
+			if !ok {
 				// A rejected connection does not count against AcceptRate, which would delay those behind it.
 				continue
 			}
-			s.admit(conn)
-			if wait := pace.take(time.Now()); wait > 0 && !s.sleep(wait) {
+			wait := s.countAccepted()
+			s.admit(conn, pending)
+			if wait > 0 && !s.sleep(wait) {
 				return nil
 			}
 		case errors.Is(err, net.ErrClosed):
@@ -196,6 +203,21 @@ func (s *Server) Serve(ln net.Listener) error {
 			}
 		}
 	}
+}
+
+// enter waits until the listener has CPU time for a new connection. If it closes the connection instead, it reports false.
+func (s *Server) enter(conn net.Conn) (*Pending, bool) {
+	if s.Unauthenticated == nil {
+		s.duty.step()
+	}
+	return s.Unauthenticated.Enter(conn)
+}
+
+// countAccepted counts a connection against Limits.AcceptRate, and returns how long the next one must wait.
+func (s *Server) countAccepted() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pace.take(time.Now())
 }
 
 func (s *Server) sleep(d time.Duration) bool {
@@ -216,13 +238,13 @@ func (s *Server) isDraining() bool {
 }
 
 // add serves a connection. Call with mu held.
-func (s *Server) add(conn net.Conn, ip netip.Addr) {
+func (s *Server) add(conn net.Conn, ip netip.Addr, pending *Pending) {
 	s.nextID++
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Conn{
 		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, socket: nonblockingConn{Conn: conn}, ip: ip,
 		queue:  queue{slots: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
-		closed: ctx.Done(), cancel: cancel,
+		closed: ctx.Done(), cancel: cancel, pending: pending,
 	}
 	c.quiet.Store(time.Now().UnixNano())
 	s.conns[c] = struct{}{}
@@ -257,7 +279,9 @@ func (s *Server) serve(ctx context.Context, c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer c.queue.end()
-		switch err := s.read(ctx, c); {
+		err := s.read(ctx, c)
+		c.pending.End(err)
+		switch {
 		case errors.Is(err, ErrCloseAfterResponses):
 			c.awaitPeerClose()
 		case !errors.Is(err, errClosing): // while draining, queued requests still get their responses
@@ -268,10 +292,14 @@ func (s *Server) serve(ctx context.Context, c *Conn) {
 	c.close(errClosing)
 	reading.Wait()
 	c.discardRequests()
-	s.Unauthenticated.Ended(c.net)
+	excused := c.pending.isExcused()
 
 	s.mu.Lock()
 	s.forget(c)
+	if excused {
+		// No limit on its address applies to this connection, so such connections could otherwise use up the rate of all.
+		s.pace.refund()
+	}
 	s.mu.Unlock()
 	if s.Closed != nil {
 		s.Closed(c, c.why)
@@ -293,6 +321,7 @@ func (c *Conn) close(why error) {
 	c.once.Do(func() {
 		c.why = why
 		c.cancel()
+		c.pending.End(why)
 		_ = c.net.Close()
 	})
 }
@@ -306,7 +335,7 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
 		}
-		secured, err := s.Unauthenticated.Paced(s.Secure, c.net, c.closed).Accept(&c.socket, in) //nolint:contextcheck // closing the connection ends the handshake
+		secured, err := s.Secure.Accept(&c.socket, in, c.pending) //nolint:contextcheck // closing the connection ends the handshake
 		switch {
 		case err != nil && s.isDraining():
 			return errClosing
@@ -319,10 +348,10 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 		}
 	}
 	c.socket.setNonblocking()
-	for unauthenticated := true; ; {
+	for first, unauthenticated := true, true; ; first = false {
 		if unauthenticated && (c.TLS == nil || c.Authenticated) {
 			unauthenticated = false
-			s.Unauthenticated.Authenticated(c.net)
+			c.pending.Authenticated()
 		}
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
@@ -332,6 +361,13 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 				return errClosing
 			}
 			return err
+		}
+		if unauthenticated && !first { // a client with a certificate authenticates with its first request
+			// The turn ends before Handle, which may block. A step of a SASL login costs less than stepCost.
+			if err := c.pending.takeTurn(); err != nil {
+				return err
+			}
+			c.pending.endTurn()
 		}
 		c.open.Add(1)
 		frame, size, err := s.readFrame(ctx, c, in)
@@ -464,6 +500,7 @@ func (s *Server) Drain(ctx context.Context) {
 	s.start()
 	s.mu.Lock()
 	s.draining = true
+	s.Unauthenticated.Close()
 	for _, ln := range s.listeners {
 		_ = ln.Close()
 	}
@@ -485,6 +522,7 @@ func (s *Server) Close() {
 	s.start()
 	s.mu.Lock()
 	s.draining = true
+	s.Unauthenticated.Close()
 	select {
 	case <-s.closed:
 	default:

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"net"
+	"syscall"
 	"time"
 )
 
@@ -25,4 +26,18 @@ func tune(conn net.Conn) {
 	if raw, err := tcp.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { setUserTimeout(fd, userTimeout) })
 	}
+}
+
+// hasHungUp reports whether the peer has closed its end, even if bytes that it sent before are still unread.
+func hasHungUp(conn net.Conn) bool {
+	switch c := conn.(type) {
+	case syscall.Conn:
+		raw, err := c.SyscallConn()
+		return err == nil && peerClosed(raw)
+	case interface{ NetConn() net.Conn }:
+		return hasHungUp(c.NetConn())
+	case interface{ PeerClosed() bool }: // a network in memory
+		return c.PeerClosed()
+	}
+	return false
 }

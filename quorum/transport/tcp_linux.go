@@ -4,6 +4,8 @@ import (
 	"errors"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const tcpUserTimeout = 0x12 // TCP_USER_TIMEOUT, which package syscall does not name
@@ -25,4 +27,13 @@ func readable(conn syscall.RawConn) bool {
 	var err error
 	_ = conn.Control(func(fd uintptr) { _, _, err = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
 	return !errors.Is(err, syscall.EAGAIN)
+}
+
+// peerClosed reports whether a FIN or a reset has arrived.
+func peerClosed(conn syscall.RawConn) (closed bool) {
+	_ = conn.Control(func(fd uintptr) {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		closed = err == nil && n > 0
+	})
+	return closed
 }

@@ -14,3 +14,5 @@ const writesAtOnce = false
 func writeAtOnce(syscall.RawConn, []byte) int { return 0 }
 
 func readable(syscall.RawConn) bool { return false }
+
+func peerClosed(syscall.RawConn) bool { return false }

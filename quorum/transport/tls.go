@@ -4,7 +4,8 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"io"
+	"encoding/binary"
+	"fmt"
 	"net"
 	"time"
 )
@@ -17,41 +18,121 @@ type Secure func(hello bool) (*tls.Config, error)
 // HTTP request starts with it, and a Kafka length prefix that did would announce at least 352 MiB.
 const handshakeRecord = 0x16
 
-// handshakeTime limits a handshake, which normally takes a few milliseconds of CPU.
-const handshakeTime = 5 * time.Second
+// handshakeTime limits a handshake from its first turn on. It is long because a client with little CPU, which opens many
+// connections at once, takes seconds to respond. A silent client loses its place earlier if the listener needs it.
+const handshakeTime = 30 * time.Second
 
 // handshakeBytes limits what a client may send during the handshake. crypto/tls would buffer up to 256
 // KiB; our certificates are about 600 bytes.
 const handshakeBytes = 16 << 10
 
-// Accept detects whether a new connection uses TLS and, if so, performs the handshake. It returns nil
-// for plaintext. The reader in must read from conn. The caller sets the deadline for the first byte.
-func (secure Secure) Accept(conn net.Conn, in *bufio.Reader) (*tls.Conn, error) {
+var errLargeHandshake = fmt.Errorf("the TLS handshake is larger than %d bytes", handshakeBytes)
+
+// Accept detects whether a new connection uses TLS and, if so, performs the handshake in the turns of pending. It returns nil
+// for plaintext. The reader in must read from conn. The caller sets the deadline for the first message.
+func (secure Secure) Accept(conn net.Conn, in *bufio.Reader, pending *Pending) (*tls.Conn, error) {
 	first, err := in.Peek(1)
 	if err != nil {
 		return nil, err
 	}
-	hello := first[0] == handshakeRecord
-	config, err := secure(hello)
-	if err != nil || !hello {
+	if first[0] != handshakeRecord {
+		_, err := secure(false)
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTime)
+	raw := &handshakeConn{Conn: conn, in: in, pending: pending}
+	defer raw.finish()
+	if err := raw.awaitRecord(); err != nil {
+		return nil, err
+	}
+	config, err := secure(true)
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(handshakeTime))                 // the wait for the turn may have used up the caller's deadline
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeTime) // also ends a blocked write
 	defer cancel()
-	raw := &begun{conn, io.LimitReader(in, handshakeBytes)}
 	c := tls.Server(raw, config)
-	err = c.HandshakeContext(ctx)
-	raw.in = in
-	return c, err
+	return c, c.HandshakeContext(ctx)
 }
 
-// begun is a connection whose first bytes have already been buffered.
-type begun struct {
+// handshakeConn is the connection below a TLS server. crypto/tls computes between its reads, so during the handshake each
+// Read returns with a turn, and gives that turn up before it waits for the client.
+type handshakeConn struct {
 	net.Conn
-	in io.Reader
+	in      *bufio.Reader
+	pending *Pending
+
+	finished      bool
+	hasTurn       bool
+	recordLeft    int // unread bytes of the current TLS record
+	read, written int
 }
 
-func (b *begun) Read(p []byte) (int, error) { return b.in.Read(p) }
+func (c *handshakeConn) Read(p []byte) (int, error) {
+	if c.finished {
+		return c.in.Read(p)
+	}
+	if err := c.awaitRecord(); err != nil {
+		return 0, err
+	}
+	n, err := c.in.Read(p[:min(len(p), c.recordLeft)])
+	c.recordLeft -= n
+	return n, err
+}
+
+// awaitRecord waits for the rest of the current TLS record, or as much of it as the buffer holds, and then for a turn.
+func (c *handshakeConn) awaitRecord() error {
+	const headerBytes = 5 // the last two are the length of the rest
+	if c.recordLeft == 0 {
+		header, err := c.peek(headerBytes)
+		if err != nil {
+			return err
+		}
+		c.recordLeft = headerBytes + int(binary.BigEndian.Uint16(header[headerBytes-2:]))
+		c.read += c.recordLeft
+	}
+	if c.read > handshakeBytes {
+		return errLargeHandshake
+	}
+	if _, err := c.peek(min(c.recordLeft, c.in.Size())); err != nil || c.hasTurn {
+		return err
+	}
+	err := c.pending.takeTurn()
+	c.hasTurn = err == nil
+	return err
+}
+
+func (c *handshakeConn) peek(n int) ([]byte, error) {
+	if c.in.Buffered() < n {
+		c.endTurn()
+	}
+	return c.in.Peek(n)
+}
+
+// sendBufferMin is how much a new socket takes without blocking, even if the client reads nothing.
+const sendBufferMin = 4 << 10
+
+func (c *handshakeConn) Write(p []byte) (int, error) {
+	if !c.finished {
+		c.written += len(p)
+		if c.written > sendBufferMin {
+			c.endTurn()
+		}
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *handshakeConn) endTurn() {
+	if c.hasTurn {
+		c.hasTurn = false
+		c.pending.endTurn()
+	}
+}
+
+func (c *handshakeConn) finish() {
+	c.endTurn()
+	c.finished = true
+}
 
 // Connect performs the client's TLS handshake and returns the encrypted connection. It closes conn on
 // failure.

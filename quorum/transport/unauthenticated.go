@@ -1,200 +1,234 @@
 package transport
 
 import (
-	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 )
 
-// Unauthenticated limits a listener's connections that have not authenticated yet. Each can cost a TLS
-// handshake and its memory. A nil *Unauthenticated imposes no limits.
+// Unauthenticated limits the memory and the CPU time of a listener's connections that have not authenticated yet. A nil
+// *Unauthenticated imposes no limits.
 type Unauthenticated struct {
-	// Max limits the number of unauthenticated connections. At the limit, the address with the most such
-	// connections loses its oldest one.
+	// Max limits the number of unauthenticated connections. At the limit, a new one replaces a silent one, or waits.
 	Max int
-	// FailureRate is how many connections per second from one address may end without authenticating.
-	// Beyond that, new connections from the address are closed immediately; delaying them would delay all
-	// other clients too. Successful clients are not counted, so any number of them may share an address.
+	// FailureRate is how many connections per second from one address may fail to authenticate. Beyond that, new
+	// connections from the address are closed immediately; delaying them would delay all other clients too. Clients that
+	// succeed, wait for their turn or hang up are not counted, so any number of them may share an address.
 	FailureRate int
 	// Refused is called for each connection that is closed because of these limits.
 	Refused func(remote net.Addr, why string)
 
+	duty dutyCycle
+
 	mu       sync.Mutex
-	open     []pendingConn // the oldest first
+	closed   bool
+	open     []*Pending // the one whose login has made no progress for the longest time comes first
+	sources  map[netip.Addr]*source
+	changed  chan struct{} // set while Enter waits for room; closed when there may be some
 	failures map[netip.Addr]pacer
 	swept    time.Time // when expired entries were last deleted from failures
+
+	current    *Pending   // has the turn
+	queue      []*Pending // wait for a turn, in the order of their arrival
+	newestNext bool       // see nextInQueue
 }
 
-type pendingConn struct {
-	conn    net.Conn
-	from    netip.Addr
-	proceed chan struct{} // set while the handshake is queued; closed to let it proceed
+// source is an address that has unauthenticated connections.
+type source struct {
+	ip   netip.Addr
+	open int
 }
 
-// Up to handshakesAtOnce connections per address may perform their TLS handshake concurrently. Each
-// further one waits handshakeStep longer than the previous, up to handshakeWaitMax.
-const (
-	handshakesAtOnce = 16
-	handshakeStep    = 5 * time.Millisecond
-	handshakeWaitMax = 6 * time.Second // a listener's timeout for the first request must be longer
-)
+// Pending is a connection that has not authenticated yet. The methods of a nil *Pending do nothing.
+type Pending struct {
+	of        *Unauthenticated
+	conn      net.Conn
+	from      *source
+	ended     chan struct{} // closed when the connection no longer counts
+	turnBegan time.Time     // belongs to the goroutine that has the turn
 
-// Enter counts a new connection until Authenticated or Ended is called for it. If it closes the
-// connection instead, it reports false.
-func (s *Unauthenticated) Enter(conn net.Conn) bool {
+	// These fields are guarded by the mutex of the Unauthenticated.
+	turn    chan struct{} // set from the request for a turn until the end of that turn
+	turns   int           // how many it has used
+	excused bool          // it has ended without authenticating, and that was no failure
+}
+
+// Enter counts a new connection until Authenticated or End is called for it. If it closes the connection instead, it reports
+// false. It blocks while the listener is overloaded, which leaves further connections in the kernel's backlog. Only the
+// goroutine that accepts connections may call it.
+func (s *Unauthenticated) Enter(conn net.Conn) (*Pending, bool) {
 	if s == nil {
-		return true
+		return nil, true
 	}
-	loser, why := s.enter(pendingConn{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
-	if loser != nil {
-		if tcp, ok := loser.(interface{ SetLinger(seconds int) error }); ok {
-			_ = tcp.SetLinger(0) // reset, to avoid a minute in TIME_WAIT
-		}
-		_ = loser.Close()
-		s.Refused(loser.RemoteAddr(), why)
+	s.duty.step()
+	ip := addressOf(conn.RemoteAddr())
+	if s.failsTooOften(ip) {
+		s.refuse(conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate))
+		return nil, false
 	}
-	return loser != conn
+	p, evicted := s.enter(conn, ip)
+	if evicted != nil {
+		s.refuse(evicted.conn, fmt.Sprintf("%d connections have not authenticated yet", s.Max))
+	}
+	if p == nil {
+		_ = conn.Close()
+	}
+	return p, p != nil
 }
 
-// enter records a new connection. If that exceeds a limit, it returns the connection to close, which
-// may be the new one, and the reason.
-func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.Conn, why string) {
+// failsTooOften reports whether an address has used up its FailureRate.
+func (s *Unauthenticated) failsTooOften(ip netip.Addr) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Check whether the address has used up its FailureRate. The token is taken from a copy of the bucket,
-	// since this connection has not failed yet.
-	if trial := s.failures[newcomer.from]; trial.take(now) > 0 {
-		return newcomer.conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate)
-	}
-	s.open = append(s.open, newcomer)
-	if len(s.open) <= s.Max {
-		return nil, ""
-	}
-	count, most := map[netip.Addr]int{}, 0
-	for _, each := range s.open {
-		count[each.from]++
-		most = max(most, count[each.from])
-	}
-	oldest := s.open[slices.IndexFunc(s.open, func(each pendingConn) bool { return count[each.from] == most })]
-	s.remove(oldest.conn)
-	s.fail(oldest.from, now)
-	return oldest.conn, fmt.Sprintf("%d connections have not authenticated yet, and its address has the most", s.Max)
+	trial := s.failures[ip] // a copy of the bucket, since the new connection has not failed yet
+	return trial.take(time.Now()) > 0
 }
 
-// Paced wraps the function secure to delay the handshake of conn if its address has many
-// unauthenticated connections. Hundreds of concurrent handshakes would starve appends of CPU. The
-// delay ends early when another client of that address authenticates, or when the channel cancel is
-// closed.
-func (s *Unauthenticated) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
-	return func(hello bool) (*tls.Config, error) {
-		if s != nil && hello {
-			s.wait(conn, cancel)
-			if !s.dequeueHandshake(conn) {
-				return nil, net.ErrClosed // the connection was evicted, so skip the handshake even if its ClientHello is buffered
-			}
-		}
-		return secure(hello)
+func (s *Unauthenticated) refuse(conn net.Conn, why string) {
+	if tcp, ok := conn.(interface{ SetLinger(seconds int) error }); ok {
+		_ = tcp.SetLinger(0) // reset, to avoid a minute in TIME_WAIT
 	}
+	_ = conn.Close()
+	s.Refused(conn.RemoteAddr(), why)
 }
 
-// wait blocks until conn may start its handshake. It extends the delay while other connections from
-// the same address keep failing, so most connections of a flood are evicted before they cost a
-// handshake.
-func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
-	wait, turn := s.enqueueHandshake(conn)
-	for latest := time.Now().Add(handshakeWaitMax); wait > 0; wait = min(s.floodsFor(conn), time.Until(latest)) {
-		select {
-		case <-time.After(wait):
-		case <-turn:
-			return
-		case <-cancel:
-			return
-		}
-	}
-}
-
-// floodsFor returns how much longer the address of conn counts as flooding: the time until its recent
-// authentication failures expire. It returns 0 if the address has used less than half of FailureRate.
-func (s *Unauthenticated) floodsFor(conn net.Conn) time.Duration {
+// enter waits for room and records a new connection. The caller must close the evicted one, if there is one. After Close,
+// both results are nil.
+func (s *Unauthenticated) enter(conn net.Conn, ip netip.Addr) (entered, evicted *Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if left := time.Until(s.failures[addressOf(conn.RemoteAddr())].full); left > time.Second/2 {
-		return left
+	for len(s.open) >= s.Max {
+		if evicted = s.evictionCandidate(); evicted != nil {
+			s.end(evicted, !evicted.isQueued())
+			break
+		}
+		changed := make(chan struct{})
+		s.changed = changed
+		s.mu.Unlock()
+		<-changed
+		s.mu.Lock()
 	}
-	return 0
+	if s.closed {
+		return nil, nil
+	}
+	if s.sources == nil {
+		s.sources = map[netip.Addr]*source{}
+	}
+	if s.sources[ip] == nil {
+		s.sources[ip] = &source{ip: ip}
+	}
+	entered = &Pending{of: s, conn: conn, from: s.sources[ip], ended: make(chan struct{})}
+	entered.from.open++
+	s.open = append(s.open, entered)
+	return entered, evicted
 }
 
-func (s *Unauthenticated) enqueueHandshake(conn net.Conn) (wait time.Duration, turn <-chan struct{}) {
+// crowd is more unauthenticated connections than one ordinary client has at a time.
+const crowd = 16
+
+// evictionCandidate returns the connection that has made no progress for the longest time. If some address has a crowd of
+// connections, it looks only at the busiest one. It returns nil if the candidate only waits for its turn, because evicting it
+// would cause another dial. But an address that holds most places must not make all others wait.
+func (s *Unauthenticated) evictionCandidate() *Pending {
+	candidate := s.open[0]
+	busiest := slices.MaxFunc(s.open, func(a, b *Pending) int { return a.from.open - b.from.open }) // the first of them
+	holdsMost := busiest.from.open > s.Max/2
+	if holdsMost || busiest.from.open > crowd {
+		candidate = busiest
+	}
+	if candidate.isQueued() && !holdsMost {
+		return nil
+	}
+	return candidate
+}
+
+// Close ends all waits, because the listener is closing.
+func (s *Unauthenticated) Close() {
+	if s == nil {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	from, place := addressOf(conn.RemoteAddr()), 0
-	for i, each := range s.open {
-		if each.from == from {
-			place++
-		}
-		if each.conn == conn && place > handshakesAtOnce {
-			s.open[i].proceed = make(chan struct{})
-			return min(time.Duration(place-handshakesAtOnce)*handshakeStep, handshakeWaitMax), s.open[i].proceed
-		}
-	}
-	return 0, nil
-}
-
-// dequeueHandshake ends a connection's wait and reports whether it is still open.
-func (s *Unauthenticated) dequeueHandshake(conn net.Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.wakeOldest(on(conn))
-	return slices.ContainsFunc(s.open, on(conn))
-}
-
-func on(conn net.Conn) func(pendingConn) bool {
-	return func(each pendingConn) bool { return each.conn == conn }
-}
-
-// wakeOldest ends the wait of the oldest queued connection that matches.
-func (s *Unauthenticated) wakeOldest(fits func(pendingConn) bool) {
-	if i := slices.IndexFunc(s.open, func(each pendingConn) bool { return each.proceed != nil && fits(each) }); i >= 0 {
-		close(s.open[i].proceed)
-		s.open[i].proceed = nil
+	s.closed = true
+	for len(s.open) > 0 {
+		s.end(s.open[0], false)
 	}
 }
 
 // Authenticated records that a connection has authenticated or does not need to.
-func (s *Unauthenticated) Authenticated(conn net.Conn) {
-	if s == nil {
+func (p *Pending) Authenticated() {
+	if p == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.remove(conn)
-	from := addressOf(conn.RemoteAddr())
-	s.wakeOldest(func(each pendingConn) bool { return each.from == from })
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	p.of.remove(p)
 }
 
-// Ended records that a connection was closed. If it had not authenticated, that counts as a failure of
-// its address.
-func (s *Unauthenticated) Ended(conn net.Conn) {
-	if s == nil {
+// End records why a connection has ended. If it had not authenticated, and neither side has simply closed it, that counts as
+// a failure of its address. Only the first call has an effect.
+func (p *Pending) End(why error) {
+	if p == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.remove(conn) {
-		s.fail(addressOf(conn.RemoteAddr()), time.Now())
+	closed := slices.ContainsFunc(closeErrors, func(target error) bool { return errors.Is(why, target) })
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	p.of.end(p, !closed)
+}
+
+// closeErrors say that the client has hung up, or that the member has closed the connection for a reason of its own.
+var closeErrors = []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, errHungUp, net.ErrClosed, errClosing, errEvicted}
+
+// isExcused reports whether the connection has ended without either authenticating or failing to.
+func (p *Pending) isExcused() bool {
+	if p == nil {
+		return false
+	}
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	return p.excused
+}
+
+// end removes a connection that has not authenticated. Call with mu held.
+func (s *Unauthenticated) end(p *Pending, failed bool) {
+	if !s.remove(p) {
+		return
+	}
+	p.excused = !failed
+	if failed {
+		s.fail(p.from.ip, time.Now())
 	}
 }
 
-func (s *Unauthenticated) remove(conn net.Conn) (found bool) {
-	before := len(s.open)
-	s.wakeOldest(on(conn))
-	s.open = slices.DeleteFunc(s.open, on(conn))
-	return len(s.open) < before
+// remove stops counting a connection, and reports whether it still counted. Call with mu held.
+func (s *Unauthenticated) remove(p *Pending) bool {
+	if isClosed(p.ended) {
+		return false
+	}
+	close(p.ended)
+	s.open = without(s.open, p)
+	p.from.open--
+	if p.from.open == 0 {
+		delete(s.sources, p.from.ip)
+	}
+	s.signalChange()
+	return true
+}
+
+// signalChange makes a waiting Enter look for room again. Call with mu held.
+func (s *Unauthenticated) signalChange() {
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
 }
 
 func (s *Unauthenticated) fail(from netip.Addr, now time.Time) {

@@ -1,7 +1,7 @@
 package transport
 
 import (
-	"crypto/tls"
+	"io"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -43,76 +43,35 @@ func TestOnlyFailuresCountAgainstAnAddress(t *testing.T) {
 			after time.Duration
 			host  byte
 			known bool
+			why   error
 			want  int // of 100
 		}{
-			{"callers that log in", 0, 1, true, 100},
-			{"callers that do not", 0, 1, false, 10},
-			{"another address", 0, 2, false, 10},
-			{"half a second later", time.Second / 2, 1, false, 5},
-			{"an hour later", time.Hour, 1, false, 10},
+			{"callers that log in", 0, 1, true, ErrCloseAfterResponses, 100},
+			{"callers that hang up", 0, 1, false, io.EOF, 100},
+			{"callers that do not", 0, 1, false, ErrCloseAfterResponses, 10},
+			{"another address", 0, 2, false, ErrCloseAfterResponses, 10},
+			{"half a second later", time.Second / 2, 1, false, ErrCloseAfterResponses, 5},
+			{"an hour later", time.Hour, 1, false, ErrCloseAfterResponses, 10},
 		} {
 			time.Sleep(step.after)
 			got := 0
 			for range 100 {
 				c := &caller{host: step.host}
-				if s.Enter(c) {
+				p, ok := s.Enter(c)
+				if ok {
 					got++
 				}
 				if step.known {
-					s.Authenticated(c)
+					p.Authenticated()
 				}
-				s.Ended(c)
+				p.End(step.why)
 			}
 			if got != step.want {
 				t.Errorf("%s: %d were let in, want %d", step.what, got, step.want)
 			}
 		}
-		if len(s.failures) != 1 || len(s.open) != 0 {
-			t.Errorf("%d addresses and %d connections are remembered, want 1 and 0", len(s.failures), len(s.open))
+		if len(s.failures) != 1 || len(s.open)+len(s.sources) != 0 {
+			t.Errorf("%d addresses and %d connections are remembered, want 1 and 0", len(s.failures), len(s.open)+len(s.sources))
 		}
 	})
-}
-
-func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &Unauthenticated{Max: 100, FailureRate: 100}
-		waited := func(c *caller) time.Duration {
-			s.Enter(c)
-			began := time.Now()
-			_, _ = s.Paced(func(bool) (*tls.Config, error) { return new(tls.Config), nil }, c, nil)(true)
-			return time.Since(began)
-		}
-		var last *caller
-		for i := 1; i <= handshakesAtOnce+3; i++ {
-			last = &caller{host: 1}
-			if got, want := waited(last), time.Duration(max(i-handshakesAtOnce, 0))*handshakeStep; got != want {
-				t.Errorf("caller %d waited %v, want %v", i, got, want)
-			}
-		}
-		if got := waited(&caller{host: 2}); got != 0 {
-			t.Errorf("another address waited %v", got)
-		}
-		time.AfterFunc(time.Millisecond, func() { s.Authenticated(last) })
-		if got := waited(&caller{host: 1}); got != time.Millisecond {
-			t.Errorf("waited %v, although a caller got in after 1ms", got)
-		}
-		for range s.FailureRate * 3 / 4 {
-			failing := &caller{host: 1}
-			s.Enter(failing)
-			s.Ended(failing)
-		}
-		if got := waited(&caller{host: 1}); got != 750*time.Millisecond {
-			t.Errorf("waited %v after many failures, want 750ms, when they are forgotten", got)
-		}
-	})
-}
-
-func TestEvictedConnectionGetsNoHandshake(t *testing.T) {
-	s := &Unauthenticated{Max: 1, FailureRate: 100, Refused: func(net.Addr, string) {}}
-	first := &caller{host: 1}
-	s.Enter(first)
-	s.Enter(&caller{host: 1})
-	if _, err := s.Paced(func(bool) (*tls.Config, error) { return new(tls.Config), nil }, first, nil)(true); err == nil {
-		t.Error("the handshake begins")
-	}
 }

@@ -17,8 +17,8 @@ import (
 )
 
 // GuardHTTP adds authorization and the audit log to the ADMIN server. If the member has access files, it also adds TLS to
-// the listener, where pending limits the connections that have not authenticated yet.
-func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, pending *transport.Unauthenticated) net.Listener {
+// the listener, where limits applies to the connections that have not authenticated yet.
+func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, limits *transport.Unauthenticated) net.Listener {
 	inner := h.Handler
 	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from, err := ctl.authorizeHTTP(r)
@@ -37,7 +37,7 @@ func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, pending *transport
 		return l
 	}
 	h.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
-	return &optionalTLSListener{l, secure, pending}
+	return &optionalTLSListener{Listener: l, secure: secure, limits: limits}
 }
 
 var (
@@ -76,26 +76,32 @@ type connKey struct{}
 // optionalTLSListener accepts both TLS and plaintext connections.
 type optionalTLSListener struct {
 	net.Listener
-	secure  transport.Secure
-	pending *transport.Unauthenticated
+	secure transport.Secure
+	limits *transport.Unauthenticated
 }
 
 func (l *optionalTLSListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	for err == nil && !l.pending.Enter(conn) {
-		conn, err = l.Listener.Accept()
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if pending, ok := l.limits.Enter(conn); ok {
+			return &optionalTLSConn{Conn: conn, secure: l.secure, pending: pending}, nil
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &optionalTLSConn{Conn: conn, secure: l.pending.Paced(l.secure, conn, nil), pending: l.pending}, nil
+}
+
+func (l *optionalTLSListener) Close() error {
+	l.limits.Close()
+	return l.Listener.Close()
 }
 
 // optionalTLSConn detects TLS on the first read, which precedes any write.
 type optionalTLSConn struct {
 	net.Conn
 	secure  transport.Secure
-	pending *transport.Unauthenticated
+	pending *transport.Pending
 	once    sync.Once
 	failed  error
 	in      *bufio.Reader // for plaintext
@@ -105,16 +111,16 @@ type optionalTLSConn struct {
 
 func (c *optionalTLSConn) begin() {
 	c.in = bufio.NewReader(c.Conn)
-	c.secured, c.failed = c.secure.Accept(c.Conn, c.in)
+	c.secured, c.failed = c.secure.Accept(c.Conn, c.in, c.pending)
 	if c.failed == nil && c.secured != nil {
 		state := c.secured.ConnectionState()
 		c.state = &state
 	}
 	if c.failed != nil {
-		c.pending.Ended(c.Conn)
+		c.pending.End(c.failed)
 		return
 	}
-	c.pending.Authenticated(c.Conn)
+	c.pending.Authenticated()
 }
 
 func (c *optionalTLSConn) Read(p []byte) (int, error) {
@@ -141,6 +147,6 @@ func (c *optionalTLSConn) Write(p []byte) (int, error) {
 
 // Close closes the connection. If its TLS handshake is still waiting for its turn, Close aborts it.
 func (c *optionalTLSConn) Close() error {
-	c.pending.Ended(c.Conn)
+	c.pending.End(net.ErrClosed)
 	return c.Conn.Close()
 }
