@@ -7,6 +7,7 @@ RUN go mod download
 COPY main.go ./
 COPY api api
 COPY controllers controllers
+COPY internal internal
 COPY quorum quorum
 ENV CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH
 RUN go build -trimpath -buildvcs=false -ldflags="-s -w" -o /out/manager . && \
