@@ -3,7 +3,6 @@ package controllers
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -106,13 +106,14 @@ func (b *backup) foundEarlier() bool {
 }
 
 func earlierBackup(s *scope) string {
-	history := s.backup.state.EarlierHistory
+	history := s.backup.state.EarlierHistory // every writer of the store can choose it, so it is always quoted
+	remove := shellquote.Command("kubectl exec -n %s %s -- /quorum backup delete %s --history=%s",
+		s.mq.Namespace, s.backup.live.Name, resources.LocationArgs(&s.mq.Spec.Backup.BackupLocation), history)
 	return fmt.Sprintf("the location holds an earlier backup with this name, history %s, and this quorum was not restored from it. "+
 		"To discard this quorum's records and restore that history, %s. "+
 		"To keep its records in use, clone the history into another MetadataQuorum, with restore.from and restore.history. "+
-		"Once you no longer need it: kubectl exec -n %s %s -- /quorum backup delete %s --history=%s",
-		history, plan.HowToRestoreHistory(s.obs, history), s.mq.Namespace, s.backup.live.Name,
-		strings.Join(resources.LocationArgs(&s.mq.Spec.Backup.BackupLocation), " "), history)
+		"Once you no longer need it: %s",
+		shellquote.Word(history), plan.HowToRestoreHistory(s.obs, history), remove)
 }
 
 // backedUpInHibernation says whether the backup has all records of a quorum whose members stop. running is the

@@ -2,6 +2,7 @@ package controllers
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/internal/testing/pasted"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -176,5 +178,18 @@ func TestACachedReconcileDoesNotAskTheBackup(t *testing.T) {
 	}
 	if s.backup.ip == "" || s.responsesCurrent {
 		t.Error("the reconcile does not wait for a poll of the backup's new Pod")
+	}
+}
+
+func TestAdviceForAnEarlierBackupTakesNamesAsText(t *testing.T) {
+	for _, name := range pasted.Hostile {
+		s := appending(passTime, 1)
+		s.mq.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: v1alpha1.BackupLocation{URL: "s3://b/" + name}}
+		s.backup = backup{live: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "q-backup"}}, state: &status.Backup{EarlierHistory: name}}
+		_, command, _ := strings.Cut(earlierBackup(s), "Once you no longer need it: ")
+		want := []string{"kubectl", "exec", "-n", s.mq.Namespace, "q-backup", "--", "/quorum", "backup", "delete", "s3://b/" + name, "--history=" + name}
+		if got := pasted.Run(t, command); len(got) != 1 || !slices.Equal(got[0], want) {
+			t.Errorf("%s runs %q, want %q", command, got, want)
+		}
 	}
 }

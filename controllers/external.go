@@ -21,6 +21,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
@@ -165,8 +166,8 @@ func opensTooSoon(mq *v1alpha1.MetadataQuorum) bool {
 }
 
 func (s *scope) awaitAddress(service *corev1.Service) {
-	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: "+
-		"kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
+	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: %s",
+		service.Name, shellquote.Command("kubectl describe service -n %s %s", service.Namespace, service.Name))
 }
 
 // awaitedSince returns when the wait for an object began: at its creation or when the quorum was last

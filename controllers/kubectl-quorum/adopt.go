@@ -20,6 +20,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
@@ -118,7 +119,7 @@ func (a *adoption) retainCandidates(ctx context.Context, named []string) ([]core
 	}
 	if len(candidates) == 0 {
 		return nil, fmt.Errorf("no PV's claimRef names a PVC of %s in namespace %s: find the volumes with kubectl get pv, and run %s",
-			a.name, a.namespace, a.command("PV…"))
+			a.name, a.namespace, a.usage())
 	}
 	return candidates, nil
 }
@@ -163,10 +164,10 @@ func (a *adoption) pausedQuorum(ctx context.Context, candidates []corev1.Persist
 	hasCluster := mq.Status.ClusterID != "" || meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
 	var steps []string
 	if hasCluster {
-		steps = append(steps, fmt.Sprintf("stop the current quorum with kubectl delete mq -n %s %s --cascade=foreground", a.namespace, a.name))
+		steps = append(steps, shellquote.Command("stop the current quorum with kubectl delete mq -n %s %s --cascade=foreground", a.namespace, a.name))
 	}
 	if len(claims) > 0 {
-		steps = append(steps, fmt.Sprintf("free the volumes with kubectl delete pvc -n %s %s --ignore-not-found", a.namespace, strings.Join(claims, " ")))
+		steps = append(steps, shellquote.Command("free the volumes with kubectl delete pvc -n %s %s --ignore-not-found", a.namespace, claims))
 	}
 	if hasCluster || !*v1alpha1.Resolve(&mq.Spec).Paused {
 		steps = append(steps, "apply the manifest with spec.paused: true")
@@ -275,5 +276,8 @@ func (a *adoption) print(volumes []*volume, failure error) error {
 
 // command returns this command with other arguments.
 func (a *adoption) command(args ...string) string {
-	return fmt.Sprintf("kubectl quorum adopt -n %s %s %s", a.namespace, a.name, strings.Join(args, " "))
+	return shellquote.Command("kubectl quorum adopt -n %s %s %s", a.namespace, a.name, args)
 }
+
+// usage returns this command with a placeholder for the volumes.
+func (a *adoption) usage() string { return a.command() + "PV…" }

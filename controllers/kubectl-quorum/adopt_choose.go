@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file chooses the volumes to adopt. It does no I/O.
@@ -106,9 +107,9 @@ func (a *adoption) choose(spec *v1alpha1.MetadataQuorumSpec, volumes []*volume) 
 	found := histories(wanted)
 	switch {
 	case len(found) == 0 && spec.ClusterID != nil:
-		return history{}, fmt.Errorf("no volume holds records of cluster %s (spec.clusterID): name other volumes with %s", *spec.ClusterID, a.command("PV…"))
+		return history{}, fmt.Errorf("no volume holds records of cluster %s (spec.clusterID): name other volumes with %s", *spec.ClusterID, a.usage())
 	case len(found) == 0:
-		return history{}, fmt.Errorf("no volume holds records: name other volumes with %s", a.command("PV…"))
+		return history{}, fmt.Errorf("no volume holds records: name other volumes with %s", a.usage())
 	case len(found) > 1:
 		return history{}, a.severalHistories(found)
 	}
@@ -128,7 +129,8 @@ func (a *adoption) severalHistories(found []history) error {
 		if !slices.Contains(volumes, h.newest) {
 			volumes = append(slices.Clone(volumes), h.newest)
 		}
-		choices = append(choices, fmt.Sprintf("for cluster %s up to offset %d, run %s", h.newest.ClusterID, h.newest.Offset, a.command(names(volumes)...)))
+		choices = append(choices, fmt.Sprintf("for cluster %s up to offset %d, run %s",
+			shellquote.Word(h.newest.ClusterID), h.newest.Offset, a.command(names(volumes)...)))
 	}
 	return fmt.Errorf("the volumes hold %d histories, so choose one: %s", len(found), strings.Join(choices, "; "))
 }
@@ -148,10 +150,11 @@ func (a *adoption) check(spec *v1alpha1.MetadataQuorumSpec, h history) error {
 	}
 	switch size := len(h.newest.Voters); {
 	case h.newest.Topic != topic:
-		return fmt.Errorf("the volumes hold the topic %s, but spec.topic is %s and immutable: run kubectl delete mq -n %s %s, "+
-			"apply the manifest with that topic, and run this command again", h.newest.Topic, topic, a.namespace, a.name)
+		return fmt.Errorf("the volumes hold the topic %s, but spec.topic is %s and immutable: run %s, "+
+			"apply the manifest with that topic, and run this command again",
+			shellquote.Word(h.newest.Topic), topic, shellquote.Command("kubectl delete mq -n %s %s", a.namespace, a.name))
 	case h.intact() == 0:
-		return fmt.Errorf("none of the %d newest voters has an intact volume here: name other volumes with %s, or restore a backup", size, a.command("PV…"))
+		return fmt.Errorf("none of the %d newest voters has an intact volume here: name other volumes with %s, or restore a backup", size, a.usage())
 	case !h.hasMajority() && !a.withoutMajority:
 		return fmt.Errorf("only %d of the %d newest voters have intact volumes here, which is no majority. If more volumes exist, name them all. "+
 			"Otherwise restore a backup, or run %s and then a QuorumRecovery, which may lose records",

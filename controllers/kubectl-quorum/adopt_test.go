@@ -23,6 +23,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/testing/pasted"
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -205,5 +206,21 @@ func TestAdoptTakesNoVolumeFromAnotherPVC(t *testing.T) {
 	err := a.setClaimRef(t.Context(), listed, &corev1.ObjectReference{Namespace: "shop", Name: "own"})
 	if err == nil || !strings.Contains(err.Error(), "PVC database in namespace other") {
 		t.Errorf("got %v, want a refusal that names the other PVC", err)
+	}
+}
+
+func TestAdoptAdviceTakesWhatAVolumeHoldsAsText(t *testing.T) {
+	for _, name := range pasted.Hostile {
+		hostile := disk(name, "d", 1, 3, "d")
+		hostile.Name = name
+		a := &adoption{cluster: &cluster{namespace: "shop"}, name: "orders"}
+		_, err := a.choose(&v1alpha1.MetadataQuorumSpec{}, []*volume{disk("x", "a", 2, 50, "a"), hostile})
+		_, command, _ := strings.Cut(fmt.Sprint(err), "up to offset 3, run ")
+		if diff := cmp.Diff([][]string{{"kubectl", "quorum", "adopt", "-n", "shop", "orders", name}}, pasted.Run(t, command)); diff != "" {
+			t.Errorf("%v (-want +got):\n%s", err, diff)
+		}
+		if strings.ContainsAny(fmt.Sprint(err), "\n\x1b") {
+			t.Errorf("the message %q has control characters", err)
+		}
 	}
 }

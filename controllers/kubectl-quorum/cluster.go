@@ -31,6 +31,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
@@ -161,7 +162,7 @@ func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, e
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("no member of %s is running: kubectl quorum explain %s says why", name, name)
+		return nil, fmt.Errorf("no member of %s is running: %s says why", name, shellquote.Command("kubectl quorum explain %s", name))
 	}
 	if topic := cmd.Flags().Lookup("topic"); topic != nil && !topic.Changed && mq.Spec.Topic != nil {
 		if err := topic.Value.Set(*mq.Spec.Topic); err != nil {

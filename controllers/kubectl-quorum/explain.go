@@ -19,6 +19,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 	quorum "github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -126,8 +127,8 @@ func (e *explanation) show(w io.Writer) error {
 			fmt.Fprintf(w, "  %s\n", a)
 		}
 	case e.Reason == v1alpha1.ReasonPaused:
-		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: kubectl patch mq -n %s %s --type merge -p "+
-			"'{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
+		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: %s\n",
+			shellquote.Command(`kubectl patch mq -n %s %s --type merge -p '{"spec":{"paused":false}}'`, e.namespace, e.Name))
 	case e.Stalled:
 		fmt.Fprintln(w, "\nThe operator does nothing until you fix this.")
 	case e.Reason != v1alpha1.ReasonUpToDate:

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file has the advice about PVCs that only a user may delete. Every message that suggests deleting a
@@ -18,7 +19,7 @@ const retainFirst = "A PVC's volume may hold data that is erased with it: to kee
 
 // howToReplace says what a PVC's volume may hold, and returns the commands that give its member a new one.
 func (o Observation) howToReplace(c *Claim) string {
-	deleteClaim := fmt.Sprintf("kubectl delete pvc -n %s %s --wait=false", o.Want.Namespace, c.Name)
+	deleteClaim := shellquote.Command("kubectl delete pvc -n %s %s --wait=false", o.Want.Namespace, c.Name)
 	contentKnown := c.Provisioned && !o.holdsForeignData(c) // a user may have copied files to it
 	switch {
 	case c.VolumeName == "":
@@ -29,13 +30,18 @@ func (o Observation) howToReplace(c *Claim) string {
 	case contentKnown:
 		return "Its volume holds only this member's copy of the log. To replace it, run: " + deleteClaim
 	}
-	return fmt.Sprintf(`Its volume may hold data from an earlier use. To keep that and replace the PVC, run: `+
-		`kubectl patch pv %s -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}' && %s`, c.VolumeName, deleteClaim)
+	return "Its volume may hold data from an earlier use. To keep that and replace the PVC, run: " +
+		shellquote.Command(`kubectl patch pv %s -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`, c.VolumeName) + " && " + deleteClaim
 }
 
 // howToReplaceWithPod is howToReplace for a member that the operator does not restart to release its PVC.
 func (o Observation) howToReplaceWithPod(c *Claim) string {
-	return fmt.Sprintf("%s && kubectl delete pod -n %s %s", o.howToReplace(c), o.Want.Namespace, PodName(o.Want.Name, c.NodeID))
+	return o.howToReplace(c) + shellquote.Command(" && kubectl delete pod -n %s %s", o.Want.Namespace, PodName(o.Want.Name, c.NodeID))
+}
+
+// adoptCommand returns the command that brings the quorum back from its PVs.
+func (o Observation) adoptCommand() string {
+	return shellquote.Command("kubectl quorum adopt -n %s %s", o.Want.Namespace, o.Want.Name)
 }
 
 // foreignData is the error code for a directory of another cluster.
@@ -119,9 +125,9 @@ func (o Observation) foreignDataAdvice(p *FormatPod) string {
 	if !o.holdsForeignData(c) {
 		return ""
 	}
-	return fmt.Sprintf(". The volume is unchanged. To bring back that cluster, run kubectl quorum adopt -n %s %s "+
+	return fmt.Sprintf(". The volume is unchanged. To bring back that cluster, run %s "+
 		`("Bring back a quorum from its volumes" in docs/backup.md). Otherwise the PVC needs another volume. %s`,
-		o.Want.Namespace, o.Want.Name, o.howToReplace(c))
+		o.adoptCommand(), o.howToReplace(c))
 }
 
 // HowToEnlarge tells the user how a member gets a larger volume if its StorageClass does not allow expansion.

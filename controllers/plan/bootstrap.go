@@ -77,8 +77,8 @@ func createIdentity(o Observation) (Step, bool) {
 	}
 	if o.Want.ClusterID != "" {
 		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, but it has no PVCs; restore them, "+
-			"run kubectl quorum adopt -n %s %s if its PVs remain, or apply the resource again without spec.clusterID to create a new cluster",
-			o.Want.ClusterID, o.Want.Namespace, o.Want.Name)
+			"run %s if its PVs remain, or apply the resource again without spec.clusterID to create a new cluster",
+			o.Want.ClusterID, o.adoptCommand())
 	}
 	id := Identity{ClusterID: deriveUUID(o.Want.UID, "cluster"), Image: o.Want.Image, Baseline: &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}}
 	for n := range o.Want.Voters {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file checks that the identity record, the PVCs and the spec describe the same cluster.
@@ -46,10 +47,11 @@ func conflictOfIdentity(o Observation) string {
 			return fmt.Sprintf("PVC %s has a different initial voter set than %s. %s", c.Name, from, o.howToChoose(c))
 		case c.FormattedFor != "" && c.FormattedFor != c.UID && !c.Accepted:
 			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), "+
-				"so its data may be out of date. If it is the latest and no other copy is running: "+
-				"kubectl annotate pvc -n %s -l %s=%s %s=true. If not, retire the PVC: kubectl annotate pvc -n %s %s %s=%s",
-				c.Name, c.UID, c.FormattedFor, o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored,
-				o.Want.Namespace, c.Name, v1alpha1.AnnotationParked, ParkedReplaced)
+				"so its data may be out of date. If it is the latest and no other copy is running: %s. If not, retire the PVC: %s",
+				c.Name, c.UID, c.FormattedFor,
+				shellquote.Command("kubectl annotate pvc -n %s -l %s=%s %s=true",
+					o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored),
+				shellquote.Command("kubectl annotate pvc -n %s %s %s=%s", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked, ParkedReplaced))
 		}
 		if o.Identity != nil && o.Identity.Sealed {
 			for _, v := range o.Identity.Voters {
@@ -78,8 +80,8 @@ func (o Observation) replanning(other []InitialVoter, c Claim) bool {
 
 // howToChoose tells the user how to go on with or without a PVC that contradicts the others.
 func (o Observation) howToChoose(c Claim) string {
-	return fmt.Sprintf("The PVC may hold data. To use that data, run kubectl quorum adopt -n %[1]s %[2]s. "+
-		"To continue without it, run kubectl label pvc -n %[1]s %[3]s %[4]s-", o.Want.Namespace, o.Want.Name, c.Name, v1alpha1.LabelQuorum)
+	return fmt.Sprintf("The PVC may hold data. To use that data, run %s. To continue without it, run %s",
+		o.adoptCommand(), shellquote.Command("kubectl label pvc -n %s %s %s-", o.Want.Namespace, c.Name, v1alpha1.LabelQuorum))
 }
 
 // acceptedCopy reports whether a user has confirmed that the PVC is a good copy of a formatted one.

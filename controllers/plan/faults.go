@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // tokens are the error codes with which a member exits on a fatal error (see package quorum/server).
@@ -112,8 +113,9 @@ func (o Observation) describeProblem(problem, detail, claim string) string {
 // the Pod: the process may still run, and would vote alongside its replacement.
 func silentNode(node string) string {
 	return fmt.Sprintf("node %s is unreachable. If it comes back, nothing is lost. If it will not, make sure that the machine is off, "+
-		"because a voter on it could still vote. Then run kubectl taint node %s "+
-		"node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
+		"because a voter on it could still vote. Then run %s, or %s", node,
+		shellquote.Command("kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", node),
+		shellquote.Command("kubectl delete node %s", node))
 }
 
 // unhealthyVoter names a voter that does not contribute to commits for a known cause. It skips the

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // Refusal explains why a gate is closed. The zero value means that it is open. Reason and Message go
@@ -224,8 +225,8 @@ func settled(o Observation, m member) Refusal {
 		// Point the user to the Pod's events, because the operator may lack permission to read them.
 		return Refusal{
 			Reason: reason, Stalled: true,
-			Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why),
-				o.Want.Namespace, p.Name),
+			Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: %s", p.Name, parenthesis(why),
+				shellquote.Command("kubectl describe pod -n %s %s", o.Want.Namespace, p.Name)),
 		}
 	case !p.Ready:
 		return Refusal{Reason: reason, Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why))}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file recovers a quorum that has lost a majority of its voters' disks, by continuing from one
@@ -127,7 +128,7 @@ func Judge(o Observation) Verdict {
 // howToSave tells the user how to keep the best log when its PVC is parked or being deleted.
 func (o Observation) howToSave(s Survivor) string {
 	c := o.mounted(s.NodeID)
-	keep := fmt.Sprintf("is parked. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
+	keep := shellquote.Command("is parked. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
 	if c.Deleting {
 		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to " +
 			"Retain; docs/backup.md has all steps"
@@ -250,8 +251,7 @@ func anyLogLeft(o Observation) bool {
 }
 
 func (o Observation) noLogLeft() string {
-	lost := fmt.Sprintf("No member with a log responds. If its PVs remain, run kubectl quorum adopt -n %s %s. Otherwise only a backup helps. ",
-		o.Want.Namespace, o.Want.Name)
+	lost := fmt.Sprintf("No member with a log responds. If its PVs remain, run %s. Otherwise only a backup helps. ", o.adoptCommand())
 	if o.Backup.Wanted && o.Backup.Offset > 0 {
 		return lost + o.howToRestoreInstead()
 	}
@@ -265,7 +265,7 @@ func (o Observation) howToStartOver() string {
 // deleteCommands returns the commands that delete the quorum's data. They delete the MetadataQuorum before its
 // PVCs, because the operator replaces PVCs that are deleted while the resource exists.
 func (o Observation) deleteCommands() string {
-	return fmt.Sprintf("kubectl delete mq -n %[1]s %[2]s && kubectl delete pvc -n %[1]s -l %[3]s=%[2]s",
+	return shellquote.Command("kubectl delete mq -n %[1]s %[2]s && kubectl delete pvc -n %[1]s -l %[3]s=%[2]s",
 		o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
 }
 
@@ -275,9 +275,9 @@ func (o Observation) howToRecover() string {
 		return "If the disks are permanently lost, install the kind QuorumRecovery to recover from the remaining data: " +
 			"kubectl apply --server-side -k config/crd, from this release"
 	}
-	return fmt.Sprintf(`If the disks are permanently lost, see what a recovery would keep: `+
-		`echo '{"apiVersion":"%s","kind":"QuorumRecovery","metadata":{"generateName":"%s-","namespace":"%s"},"spec":{"quorumName":"%s"}}' | kubectl create -f -`,
-		v1alpha1.GroupVersion, o.Want.Name, o.Want.Namespace, o.Want.Name)
+	request := fmt.Sprintf(`{"apiVersion":%q,"kind":"QuorumRecovery","metadata":{"generateName":%q,"namespace":%q},"spec":{"quorumName":%q}}`,
+		v1alpha1.GroupVersion, o.Want.Name+"-", o.Want.Namespace, o.Want.Name)
+	return "If the disks are permanently lost, see what a recovery would keep: " + shellquote.Command("echo %s | kubectl create -f -", request)
 }
 
 // howToAccept returns the verdict and the command that accepts it.
@@ -286,9 +286,9 @@ func (o Observation) howToAccept(v Verdict) string {
 	if a := o.Request.Accepted; a != "" && a != v.ID {
 		mismatch = fmt.Sprintf("spec.acceptedVerdict is %q, which is not the current verdict. ", a)
 	}
-	return mismatch + fmt.Sprintf(`%s. Make sure that the lost voters stay off, then accept: `+
-		`kubectl patch mqr -n %s %s --type merge -p '{"spec":{"acceptedVerdict":"%s"}}'`,
-		strings.ToUpper(v.Sentence()[:1])+v.Sentence()[1:], o.Want.Namespace, o.Request.Name, v.ID)
+	patch := fmt.Sprintf(`{"spec":{"acceptedVerdict":%q}}`, v.ID)
+	return mismatch + fmt.Sprintf("%s. Make sure that the lost voters stay off, then accept: %s", strings.ToUpper(v.Sentence()[:1])+v.Sentence()[1:],
+		shellquote.Command("kubectl patch mqr -n %s %s --type merge -p %s", o.Want.Namespace, o.Request.Name, patch))
 }
 
 // cancelRecovery cancels a recovery that has not modified the disk yet, if the quorum has a leader

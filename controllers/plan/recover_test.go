@@ -158,7 +158,7 @@ func TestVerdict(t *testing.T) {
 			t.Errorf("%s: %+v, %s", test.name, v, text)
 		}
 	}
-	if s := Next(mostLost(requested(""))); !strings.Contains(s.Message, `kubectl patch mqr -n  back --type merge -p '{"spec":{"acceptedVerdict":"dir-2:7:100"}}'`) {
+	if s := Next(mostLost(requested(""))); !strings.Contains(s.Message, `kubectl patch mqr -n '' back --type merge -p '{"spec":{"acceptedVerdict":"dir-2:7:100"}}'`) {
 		t.Errorf("the message doesn't say how to accept: %s", s.Message)
 	}
 	if s := Next(mostLost(func(o *Observation) { o.Recoverable = false })); !strings.Contains(s.Message, "install the kind QuorumRecovery") {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file replaces voters' disks.
@@ -254,14 +255,15 @@ func (o Observation) manualReplacement(m member) Refusal {
 	switch {
 	case ok && !voter:
 		run := func(command string, dir string) string {
-			return fmt.Sprintf("kubectl exec -n %s %s -c quorum -- /quorum voter %s --node-id %d --directory-id %s --bootstrap-controller localhost:9093",
+			return shellquote.Command("kubectl exec -n %s %s -c quorum -- /quorum voter %s --node-id %s --directory-id %s "+
+				"--bootstrap-controller localhost:9093",
 				o.Want.Namespace, PodName(o.Want.Name, o.View.Leader), command, m.id, dir)
 		}
 		message += ". It has started on a new disk. To make that disk the voter, run: " + run("remove", o.entry(m.id).DirectoryID) + " && " +
 			run("add", now.DirectoryID)
 	case m.claim != nil:
-		message += fmt.Sprintf(". %s. To start it on a new disk, run: kubectl delete -n %s pvc/%s pod/%s", retainFirst, o.Want.Namespace, m.claim.Name,
-			PodName(o.Want.Name, m.id))
+		message += fmt.Sprintf(". %s. To start it on a new disk, run: %s", retainFirst,
+			shellquote.Command("kubectl delete -n %s pvc/%s pod/%s", o.Want.Namespace, m.claim.Name, PodName(o.Want.Name, m.id)))
 	}
 	return Refusal{Reason: v1alpha1.ReasonVoterReplaced, Stalled: true, Message: message}
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // A quorum with spec.restore starts with one initial voter. The identity record and every PVC note
@@ -43,7 +44,7 @@ func HowToRestore(o Observation) string {
 // HowToRestoreHistory is HowToRestore for a history that a restore would not choose by itself.
 func HowToRestoreHistory(o Observation, history string) string {
 	return fmt.Sprintf("run %s, set spec.restore.history to %s and spec.restore.validUntil to a time soon in the manifest, and apply it again. %s",
-		o.deleteCommands(), history, retainFirst)
+		o.deleteCommands(), shellquote.Word(history), retainFirst)
 }
 
 func (r *Restore) expired(now time.Time) bool {
@@ -135,8 +136,8 @@ func restoring(o Observation) (Step, bool) {
 		}
 		return s, ok
 	case pod.Phase == corev1.PodRunning:
-		return wait(v1alpha1.ReasonRestoring, "restoring PVC %s; to see the progress, or what it waits for: kubectl logs -n %s %s",
-			claim.Name, o.Want.Namespace, pod.Name)
+		return wait(v1alpha1.ReasonRestoring, "restoring PVC %s; to see the progress, or what it waits for: %s",
+			claim.Name, shellquote.Command("kubectl logs -n %s %s", o.Want.Namespace, pod.Name))
 	}
 	return Step{}, false
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // silentAfter is how long a voter may lag before a rollout assumes that it will not catch up by
@@ -84,8 +85,8 @@ func cordonedNode(o Observation) (Step, bool) {
 		if m.pod != nil && !m.pod.Terminating && o.outdated(m.pod) && m.cordoned() && !m.claim.Deleting {
 			node := m.claim.PinnedTo.Name
 			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, "+
-				"which is cordoned. Run kubectl uncordon %s, or replace PVC %s to move the member to another node. %s",
-				m.id, node, node, m.claim.Name, o.howToReplace(m.claim))
+				"which is cordoned. Run %s, or replace PVC %s to move the member to another node. %s",
+				m.id, node, shellquote.Command("kubectl uncordon %s", node), m.claim.Name, o.howToReplace(m.claim))
 		}
 	}
 	return Step{}, false

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -136,7 +137,7 @@ func (q *devQuorum) printUsage(kept bool, form program.Output) error {
 	if q.access != "" {
 		variables = append(variables, [2]string{program.EnvConfig, q.userFile(identity.ClientFile)},
 			[2]string{program.EnvControllerConfig, q.userFile(identity.AdminFile)})
-		kcat += " -F " + shellWord(q.userFile(identity.LibrdkafkaFile))
+		kcat += " -F " + shellquote.Word(q.userFile(identity.LibrdkafkaFile))
 		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(identity.ClientFile))
 	}
 	commands := []string{"put flags/checkout on", "get flags/checkout", "watch flags/", "describe status", "handoff"}
@@ -145,7 +146,7 @@ func (q *devQuorum) printUsage(kept bool, form program.Output) error {
 	}
 	b.WriteString("\nThings to try, in another terminal:\n")
 	for _, v := range variables {
-		fmt.Fprintf(&b, "  export %s=%s\n", v[0], shellWord(v[1]))
+		fmt.Fprintf(&b, "  export %s=%s\n", v[0], shellquote.Word(v[1]))
 	}
 	for _, c := range commands {
 		fmt.Fprintf(&b, "  %s %s\n", cmp.Or(q.env.Called, "quorum"), c)
@@ -159,14 +160,6 @@ Ctrl-C ends it.
 `, q.address(first, config.Client), q.topic, kcat)
 	_, err := io.WriteString(q.env.Stdout, b.String())
 	return err
-}
-
-// shellWord quotes text for a POSIX shell, if it needs that.
-func shellWord(s string) string {
-	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:_-") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // devAddresses is what quorum dev -o json prints: the members' listeners, voters first.

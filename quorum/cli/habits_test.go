@@ -24,12 +24,12 @@ func TestHabitsFromOtherStoresWorkOrGetAHint(t *testing.T) {
 			code int
 			text string
 		}{
-			{"list f/*", 0, `not as a pattern; for all keys with a prefix use list "f/"`},
-			{"get f/", 4, `a prefix of keys such as "f/a"; for all of them use list "f/"`},
+			{"list f/*", 0, `not as a pattern; for all keys with a prefix use list f/`},
+			{"get f/", 4, `a prefix of keys such as "f/a"; for all of them use list f/`},
 			{"get f/ --prefix", 2, "list and watch take a PREFIX"},
-			{"delete f/", 0, `use delete --prefix "f/"`},
-			{"delete g", 0, `use delete --prefix "g/"`},
-			{"delete f/*", 0, `use delete --prefix "f/"`},
+			{"delete f/", 0, `use delete --prefix f/`},
+			{"delete g", 0, `use delete --prefix g/`},
+			{"delete f/*", 0, `use delete --prefix f/`},
 			{"delete --prefix f/*", 0, "not as a pattern"},
 			{"delete --prefix ", 2, "the prefix is empty"},
 			{"delete --prefix f/ --if-value 1", 2, "cannot be combined"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
@@ -158,11 +159,12 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	}
 	_, err = fmt.Fprintf(e.Stdout, `%s %s
 Node %d in %s is the only voter of the new cluster %s. New records start at offset %d.
-Next, start it: quorum run --config %s
+Next, start it: %s
 Then format and start each other member, and add it with quorum voter add:
-  quorum format --cluster-id %[5]s --no-initial-controllers --config FILE
+  %s
 Restart every client, so that none keeps values that the restore has undone.
-`, did, point, result.NodeID, result.Directory, result.ClusterID, result.NextOffset, r.file)
+`, did, point, result.NodeID, result.Directory, result.ClusterID, result.NextOffset, shellquote.Command("quorum run --config %s", r.file),
+		shellquote.Command("quorum format --cluster-id %s --no-initial-controllers --config FILE", result.ClusterID))
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
@@ -159,8 +160,8 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 		return nil, nil, fmt.Errorf("node %d belongs to cluster %s, but these are members of cluster %s", w.voter.NodeID, w.voter.ClusterID, v.ClusterID)
 	}
 	if len(v.Voters) > 0 && v.Voters[0].DirectoryID == (raft.UUID{}).String() {
-		return nil, nil, fmt.Errorf("the quorum has static voters (kraft.version 0): raise its version first: "+
-			"kafka-features --bootstrap-controller %s upgrade --feature kraft.version=1", v.leader)
+		return nil, nil, fmt.Errorf("the quorum has static voters (kraft.version 0): raise its version first: %s",
+			shellquote.Command("kafka-features --bootstrap-controller %s upgrade --feature kraft.version=1", v.leader))
 	}
 	request, err := w.next(w, v)
 	if err == nil && request == nil {
@@ -275,9 +276,8 @@ func addition(w *change, v *view) (kmsg.Request, error) {
 			directory = observer.DirectoryID
 		}
 		if directory != entry.DirectoryID && (observer != nil || !want.DirectoryID.IsZero()) {
-			return nil, fmt.Errorf("the voters have node %d with another directory, %s: remove the old entry first: "+
-				"quorum voter remove --node-id %d --directory-id %s",
-				want.NodeID, entry.DirectoryID, want.NodeID, entry.DirectoryID)
+			return nil, fmt.Errorf("the voters have node %d with another directory, %s: remove the old entry first: %s",
+				want.NodeID, entry.DirectoryID, shellquote.Command("quorum voter remove --node-id %s --directory-id %s", want.NodeID, entry.DirectoryID))
 		}
 		want.DirectoryID, err = raft.ParseUUID(entry.DirectoryID)
 		return nil, err

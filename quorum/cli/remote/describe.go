@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -97,9 +98,9 @@ func showLostDisks(w io.Writer, q *client.Quorum) error {
 			_, err := fmt.Fprintf(w, `
 Node %d votes with directory %s and runs with directory %s: its disk was lost, or is not mounted.
 %sTo let it vote with its current directory:
-  quorum voter remove --node-id %d --directory-id %s
+  %s
   quorum voter add --node-id %d
-`, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, v.NodeID, v.DirectoryID, v.NodeID)
+`, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, shellquote.Command("quorum voter remove --node-id %s --directory-id %s", v.NodeID, v.DirectoryID), v.NodeID)
 			if err != nil {
 				return err
 			}

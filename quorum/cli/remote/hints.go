@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
@@ -28,7 +29,7 @@ func patternHint(arg, command string) string {
 	if i < 0 {
 		return ""
 	}
-	return fmt.Sprintf("%q is taken literally, not as a pattern; for all keys with a prefix use %s %q", arg, command, arg[:i])
+	return fmt.Sprintf("%q is taken literally, not as a pattern; for all keys with a prefix use %s %s", arg, command, shellquote.Word(arg[:i]))
 }
 
 // emptyTableHint is patternHint if the table has no keys.
@@ -43,7 +44,7 @@ func emptyTableHint(t *client.Table, prefix, command string) string {
 func missingKeyHint(t *client.Table, key, command string) string {
 	folder := strings.TrimSuffix(key, "/") + "/" // "user1" must not lead to the deletion of "user10"
 	for found := range t.List(folder) {
-		return fmt.Sprintf("%q is a prefix of keys such as %q; for all of them use %s %q", key, found.Key, command, folder)
+		return fmt.Sprintf("%q is a prefix of keys such as %q; for all of them use %s %s", key, found.Key, command, shellquote.Word(folder))
 	}
 	return patternHint(key, command)
 }
@@ -72,7 +73,7 @@ func valueHint(e *Env, value string) string {
 	if _, err := e.FS.Stat(name); err != nil {
 		return ""
 	}
-	return fmt.Sprintf("the value is the text %q; to store the content of that file use --value-file %q", value, name)
+	return fmt.Sprintf("the value is the text %q; to store the content of that file use --value-file %s", value, shellquote.Word(name))
 }
 
 var errDashValue = errors.New(`the VALUE "-" does not read standard input: use --value-file -, or add </dev/null to store a dash`)
@@ -91,7 +92,7 @@ func exportError(raw []byte) error {
 	_ = json.Unmarshal(raw, &fields) // any other value has no fields
 	for _, export := range exports {
 		if fields[export.field] != nil {
-			return fmt.Errorf("it looks like the output of %s: convert that with jq '%s'", export.source, export.filter)
+			return fmt.Errorf("it looks like the output of %s: convert that with %s", export.source, shellquote.Command("jq %s", export.filter))
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/filesync"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
@@ -44,11 +45,12 @@ type LaggingError struct {
 	Reasons map[string]error // by address
 }
 
-// Lines returns each address with its reason.
+// Lines returns each address with its reason, as one line of printable text.
 func (e *LaggingError) Lines() []string {
 	var lines []string
 	for _, address := range slices.Sorted(maps.Keys(e.Reasons)) {
-		lines = append(lines, fmt.Sprintf("%s: %v", address, e.Reasons[address]))
+		reason := program.QuoteText([]byte(e.Reasons[address].Error()), true) // it may be the sidecar's own text
+		lines = append(lines, address+": "+reason)
 	}
 	return lines
 }

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -296,14 +296,7 @@ func (v *Verdict) print(e *Env, o program.Output, dirs []string, node raft.NodeI
 	if k.InUse {
 		line("in use", "a process runs on %s: stop it before you accept", k.Directory)
 	}
-	for i, dir := range dirs {
-		if strings.ContainsFunc(dir, func(r rune) bool {
-			return !strings.ContainsRune("/._-", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
-		}) {
-			dirs[i] = program.DollarQuote(dir)
-		}
-	}
-	again := strings.Join(dirs, " ")
+	again := shellquote.Command("quorum recover %s", dirs)
 	if node != raft.None {
 		again += fmt.Sprintf(" --node-id %d", node)
 	}
@@ -311,8 +304,8 @@ func (v *Verdict) print(e *Env, o program.Output, dirs []string, node raft.NodeI
 Nothing was changed. If another member's directory is left, name it, too: the best log is kept. The voters without a disk must stay
 off for good. If you accept this:
 
-  quorum recover %s --accept %s
-`, again, v.ID)
+  %s --accept %s
+`, again, shellquote.Word(v.ID))
 	_, err := e.Stdout.Write([]byte(b.String()))
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
@@ -34,7 +35,7 @@ func called(name string) string {
 	if strings.Contains(name, "go-build") { // built by go run, which deletes it afterwards
 		return "go run ./quorum"
 	}
-	return name
+	return shellquote.Word(name)
 }
 
 // interrupted is the cause of a context that a signal has ended.

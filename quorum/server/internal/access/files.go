@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -145,7 +146,8 @@ func (ctl *Control) checkCertificate(a *files) error {
 	}
 	for _, e := range ctl.Config.Advertised {
 		if e.Name != config.Health && a.own.Leaf.VerifyHostname(e.Host) != nil {
-			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run quorum certificate --host %s", e.Host, e.Name, e.Host)
+			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run %s",
+				e.Host, e.Name, shellquote.Command("quorum certificate --host %s", e.Host))
 		}
 	}
 	return nil

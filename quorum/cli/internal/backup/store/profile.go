@@ -13,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -35,8 +36,8 @@ func (o Options) profileLogin(profile *credentials.FileAWSCredentials, client *h
 		return login{}, fmt.Errorf("AWS profile %q: %w", profile.Profile, err)
 	}
 	if err != nil || value.AccessKeyID == "" { // do not quote the error: it may contain a line of the file
-		return login{}, fmt.Errorf("AWS profile %[1]q is missing or gives no keys: check it, or export its keys with "+
-			"`aws configure export-credentials --profile %[1]s --format env`", profile.Profile)
+		return login{}, fmt.Errorf("AWS profile %q is missing or gives no keys: check it, or export its keys with `%s`",
+			profile.Profile, shellquote.Command("aws configure export-credentials --profile %s --format env", profile.Profile))
 	}
 	endpoint, err := o.profileEndpoint(profile.Profile)
 	if err != nil {
