@@ -31,6 +31,8 @@ type files struct {
 	client *tls.Config // for CLIENT and EXTERNAL, where clients log in with SASL
 	// plain records the addresses that still connect without TLS. It is carried over at each reload.
 	plain *plainCallers
+	// verified is only a cache, and starts empty at each reload.
+	verified verifiedCertificates
 }
 
 // pollInterval is how often a member checks its access files for changes.

@@ -61,7 +61,7 @@ func (a *files) certified(c *tls.ConnectionState) (Principal, error) {
 	if len(c.PeerCertificates) == 0 {
 		return anonymous, nil
 	}
-	name, err := a.trust.Verify(c.PeerCertificates, a.wall())
+	name, err := a.verified.verify(a.trust, c.PeerCertificates, a.wall())
 	if err != nil {
 		return anonymous, fmt.Errorf("%w: %w", errAccess, err)
 	}
