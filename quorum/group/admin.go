@@ -22,7 +22,7 @@ func (c *Coordinator) list(id raft.RequestID, r List) {
 	c.answer(id, l)
 }
 
-// typeName returns Kafka's name for the group's protocol. A group without members counts as classic.
+// typeName returns Kafka's name for the group's protocol. A group of no kind counts as classic.
 func (g *state) typeName() string {
 	if g.kind == consumers {
 		return "Consumer"

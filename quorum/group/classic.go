@@ -310,7 +310,9 @@ func (g *state) chooseProtocol() string {
 // emptied resets a group whose last member has gone.
 func (c *Coordinator) emptied(g *state) {
 	c.enter(g, empty)
-	g.kind = none
+	if g.kind == classics {
+		g.kind = none
+	}
 	g.leader = ""
 	g.protocol = ""
 	g.emptySince = c.wall

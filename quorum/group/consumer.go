@@ -17,8 +17,9 @@ import (
 // it.
 type consumer struct {
 	// epoch is the member epoch. It rises when the member joins, or its subscription or assignment changes.
-	// The member's offset commits must carry it.
+	// The member's offset commits must carry it, or an earlier one since which the member has had the partition (KIP-1251).
 	epoch      int32
+	hasSince   int32 // the epoch in which the partition was assigned; a new leader assumes the current one
 	topics     []string
 	regex      string
 	subscribed bool         // subscribed to the quorum's topic, by name or by regex
@@ -154,6 +155,7 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 	switch taken := slices.ContainsFunc(g.members, func(o *member) bool { return o != m && o.has }); {
 	case m == owner && !m.has && !taken:
 		m.has, changed = true, true
+		m.hasSince = g.generation + 1
 	case m == owner || !m.has:
 		m.revokeBy = 0
 	case m.revokeBy == 0:
@@ -174,6 +176,11 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 		return
 	}
 	c.answer(id, answer)
+}
+
+// mayCommitIn reports whether a commit may carry this member epoch.
+func (m *consumer) mayCommitIn(epoch int32) bool {
+	return epoch == m.epoch || (m.has && epoch >= m.hasSince && epoch < m.epoch)
 }
 
 // owner returns the member that should have the partition, or nil if no member is subscribed. Members

@@ -214,3 +214,28 @@ func TestConsumerEpochs(t *testing.T) {
 		t.Errorf("described as %+v", d)
 	}
 }
+
+// A commit in flight survives a new member epoch, unless the partition was assigned after it was sent.
+func TestConsumerCommitsWithAnEarlierEpoch(t *testing.T) {
+	b := newBoard(t)
+	one := &newer{b: b, id: "a"}
+	without := one.join("other").Epoch
+	with := one.beat(ConsumerHeartbeat{Topics: []string{"topic"}}).Epoch
+	now := one.beat(ConsumerHeartbeat{Topics: []string{"topic", "other"}}).Epoch
+	for epoch, want := range map[int32]raft.ErrorCode{without: StaleMemberEpoch, with: raft.NoError, now: raft.NoError, now + 1: StaleMemberEpoch} {
+		if got := got[Committed](b, b.ask(Commit{Group: "g", Member: "a", Generation: epoch})).Error; got != want {
+			t.Errorf("a commit in epoch %d gets %d, want %d; the member has had the partition from %d to %d", epoch, got, want, with, now)
+		}
+	}
+}
+
+func TestEmptyConsumerGroupKeepsItsType(t *testing.T) {
+	b := newBoard(t)
+	one := &newer{b: b, id: "a"}
+	one.join("topic")
+	one.beat(ConsumerHeartbeat{Epoch: LeaveEpoch})
+	b.lead()
+	if l := got[Listed](b, b.ask(List{Types: []string{"consumer"}})); len(l.Groups) != 1 || l.Groups[0].State != "Empty" {
+		t.Errorf("the consumer groups are %+v, want an empty one", l.Groups)
+	}
+}

@@ -87,8 +87,8 @@ type state struct {
 	classic
 }
 
-// kind is the protocol that a group's members use. An empty group has none, and the next member to
-// join chooses it.
+// kind is the protocol that a group's members use. The first member to join an empty group chooses it. Until
+// then the group has none, but as in Kafka a former consumer group stays one, so that tools list it by that type.
 type kind string
 
 const (

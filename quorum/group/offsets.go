@@ -67,7 +67,7 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 		return code
 	case g.kind == consumers && r.OldVersion:
 		return raft.UnsupportedVersion
-	case g.kind == consumers && r.Generation != m.epoch:
+	case g.kind == consumers && !m.mayCommitIn(r.Generation):
 		return StaleMemberEpoch // the client retries with the epoch from its next heartbeat
 	case g.kind == classics && r.Generation != g.generation:
 		return IllegalGeneration

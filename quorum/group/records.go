@@ -166,7 +166,7 @@ func (c *Coordinator) load(n record.GroupRecord) {
 				id: m.ID, instance: m.Instance, client: Client{m.ClientID, m.Host},
 				session: time.Duration(m.SessionMs) * time.Millisecond, rebalanceTimeout: time.Duration(m.RebalanceTimeoutMs) * time.Millisecond,
 				classicMember: classicMember{protocols: m.protocols(saved.Protocol), assignment: m.Assignment},
-				consumer:      consumer{epoch: m.Epoch, has: m.Has, away: m.Away},
+				consumer:      consumer{epoch: m.Epoch, hasSince: m.Epoch, has: m.Has, away: m.Away},
 			}
 			loaded.subscribe(m.Topics, m.Regex, c.o.Topic)
 			g.members = append(g.members, loaded)
