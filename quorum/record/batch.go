@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"iter"
+	"math"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
@@ -97,6 +98,19 @@ func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional !
 // HasDeleteHorizon reports whether BaseTimestamp is the time after which tombstones may be removed
 // (KIP-534).
 func (h Header) HasDeleteHorizon() bool { return h.Attributes&attrDeleteHorizon != 0 }
+
+// TimestampBound returns a time that no record of the batch exceeds. That is math.MaxInt64 if the producer has left
+// MaxTimestamp unset, which leaders before 0.6.0 did not correct.
+func (h Header) TimestampBound() int64 {
+	unset := h.MaxTimestamp == noTimestamp || (h.MaxTimestamp < h.BaseTimestamp && !h.HasDeleteHorizon())
+	if unset && h.HasRecords() {
+		return math.MaxInt64
+	}
+	return h.MaxTimestamp
+}
+
+// noTimestamp is Kafka's value for a time that is not set.
+const noTimestamp = -1
 
 // ParseHeader reads the header of the first batch in p. It does not check the CRC, or that p holds all
 // Size bytes of the batch. ErrShort means that p ends inside the header, ErrCorrupt that the header is

@@ -51,9 +51,9 @@ func reject(code raft.ErrorCode, format string, args ...any) error {
 	return &Rejection{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// CheckProduce validates the records field of a Produce request, which must be exactly one portable batch
-// that can be appended unchanged. Compressed records are decompressed for the check but stored compressed.
-// Any error is a *Rejection.
+// CheckProduce validates the records field of a Produce request, which must be exactly one portable batch.
+// Compressed records are decompressed for the check but stored compressed. Any error is a *Rejection.
+// Like Kafka, it corrects the header's MaxTimestamp in p, because searches by time rely on it and some producers leave it unset.
 // Each visit function is called for every record, so that the caller need not decompress them again.
 func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	b, err := produced(p)
@@ -74,7 +74,7 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	case b.Codec() > Zstd:
 		return Batch{}, reject(UnsupportedCodec, "%s: expected none, gzip, snappy, lz4 or zstd", b.Codec())
 	}
-	n := 0
+	n, latest := 0, int64(noTimestamp)
 	var withoutKey []int
 	for r, err := range b.portableRecords() {
 		switch {
@@ -90,10 +90,15 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 		for _, f := range visit {
 			f(r)
 		}
+		latest = max(latest, r.Timestamp)
 		n++
 	}
 	if withoutKey != nil {
 		return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: withoutKey, Reason: "no key, which topic.mode=keyed requires"}
+	}
+	if b.MaxTimestamp != latest {
+		b.MaxTimestamp = latest
+		b.CRC = putHeader(b.Raw, b.Header)
 	}
 	return b, nil
 }

@@ -11,3 +11,42 @@ func (r Record) Size() int {
 	const lengthAndTimestamp = 4
 	return lengthAndTimestamp + len(r.tail)
 }
+
+// HasRecords reports whether the batch has records that an application gets.
+func (h Header) HasRecords() bool { return h.Count > 0 && !h.IsControl() }
+
+// HasRecordFrom reports whether an application that reads from the offset gets a record of the batch. It decodes the
+// records only if the offset is inside a compacted batch. An unreadable batch counts as having one, so that it is not skipped.
+func (b Batch) HasRecordFrom(offset int64) bool {
+	switch {
+	case !b.HasRecords() || offset > b.LastOffset():
+		return false
+	case offset <= b.BaseOffset || b.Count > b.LastOffsetDelta:
+		return true
+	}
+	for r, err := range b.Records() {
+		if err != nil || r.Offset >= offset {
+			return true
+		}
+	}
+	return false
+}
+
+// DropEmpty removes the batches that have no record from the offset on, including control batches. raw must be
+// validated, and is overwritten.
+func DropEmpty(raw []byte, offset int64) []byte {
+	at, kept := 0, 0
+	for h, err := range Headers(raw) {
+		if err != nil {
+			break
+		}
+		if b := (Batch{Header: h, Raw: raw[at : at+h.Size]}); b.HasRecordFrom(offset) {
+			if kept < at {
+				copy(raw[kept:], b.Raw)
+			}
+			kept += h.Size
+		}
+		at += h.Size
+	}
+	return raw[:kept]
+}

@@ -177,7 +177,7 @@ func (i *inspection) add(b record.Batch) error {
 		return bad("batch at offset %d ends at %d", b.BaseOffset, b.LastOffset())
 	}
 	if n := len(i.index); n == 0 || position-i.index[n-1].position >= i.step {
-		i.index = append(i.index, indexEntry{offset: b.BaseOffset, position: position, maxBefore: i.maxTimestamp, sum: i.sum})
+		i.index = append(i.index, indexEntry{offset: b.BaseOffset, position: position, maxBefore: i.maxTimestamp, recordEnd: i.recordEnd, sum: i.sum})
 	}
 	if len(i.index) == maxIndex {
 		for k := range maxIndex / 2 {
@@ -190,7 +190,8 @@ func (i *inspection) add(b record.Batch) error {
 	i.epoch = b.Epoch
 	i.Records += int64(b.Count)
 	if b.Count > 0 {
-		i.maxTimestamp = max(i.maxTimestamp, b.MaxTimestamp)
+		i.maxTimestamp = max(i.maxTimestamp, b.TimestampBound())
+		i.recordEnd = i.next
 	}
 	if i.onBatch != nil {
 		i.onBatch(b)

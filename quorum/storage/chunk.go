@@ -41,7 +41,7 @@ func (v view) entry(offset int64) int {
 // view.
 func (v view) boundaryAt(i int) indexEntry {
 	if i == len(v.index) {
-		return indexEntry{offset: v.next, position: v.size, sum: v.endSum}
+		return indexEntry{offset: v.next, position: v.size, recordEnd: v.recordEnd, sum: v.endSum}
 	}
 	return v.index[i]
 }

@@ -29,15 +29,18 @@ type segment struct {
 	next         int64 // offset after the last batch
 	index        []indexEntry
 	maxTimestamp int64 // at least the largest in the segment; a truncation does not lower it
+	recordEnd    int64 // no batch at or after this offset has records; see indexEntry
 
 	since raft.Instant // time of the first append that this process saw; owner only
 	aged  bool         // since is set
 }
 
 // indexEntry says that the batch with this base offset starts at this file position. No earlier batch
-// in the file has a timestamp above maxBefore.
+// in the file has a timestamp above maxBefore, and the earlier batches that have records (see record.Header.HasRecords) end at or
+// before the offset recordEnd.
 type indexEntry struct {
 	offset, position, maxBefore int64
+	recordEnd                   int64
 	sum                         uint32 // checkpoints only: CRC-32C of the file before position
 }
 
@@ -57,11 +60,14 @@ func ParseSegmentName(name string) (base int64, ok bool) {
 // grow records a batch that was appended to the segment.
 func (s *segment) grow(h record.Header) {
 	if n := len(s.index); n == 0 || s.size-s.index[n-1].position >= indexInterval {
-		s.index = append(s.index, indexEntry{offset: h.BaseOffset, position: s.size, maxBefore: s.maxTimestamp})
+		s.index = append(s.index, indexEntry{offset: h.BaseOffset, position: s.size, maxBefore: s.maxTimestamp, recordEnd: s.recordEnd})
 	}
 	s.size += int64(h.Size)
 	s.next = h.NextOffset()
-	s.maxTimestamp = max(s.maxTimestamp, h.MaxTimestamp)
+	s.maxTimestamp = max(s.maxTimestamp, h.TimestampBound())
+	if h.HasRecords() {
+		s.recordEnd = s.next
+	}
 }
 
 // shrink records that the segment was truncated to a batch boundary. It clips the index, so that later
@@ -70,6 +76,7 @@ func (s *segment) shrink(size, next int64) {
 	n := sort.Search(len(s.index), func(i int) bool { return s.index[i].position >= size })
 	s.index = slices.Clip(s.index[:n])
 	s.size, s.next = size, next
+	s.recordEnd = min(s.recordEnd, next)
 }
 
 // shared is a reference-counted open file, which may be deleted while it is being read. The last
@@ -105,6 +112,7 @@ type view struct {
 	name       string
 	from, size int64 // the file positions where the batches begin and end
 	next       int64
+	recordEnd  int64 // see indexEntry
 	index      []indexEntry
 	step       int64 // bytes between index entries
 
@@ -119,7 +127,7 @@ type view struct {
 
 // view returns a view of the segment. The caller holds Log.mu, and must release the file.
 func (s *segment) view() view {
-	return view{file: s.file.hold(), name: s.name, size: s.size, next: s.next, index: s.index, step: indexInterval}
+	return view{file: s.file.hold(), name: s.name, size: s.size, next: s.next, recordEnd: s.recordEnd, index: s.index, step: indexInterval}
 }
 
 // position returns the file position of the last index entry at or before offset. If there is no such

@@ -158,7 +158,7 @@ type walk func(from, upTo int64, fn func(record.Batch) error) error
 
 func firstAt(walk walk, from, timestamp, upTo int64) (p Position, found bool, err error) {
 	err = walk(from, upTo, func(b record.Batch) error {
-		if b.Count == 0 || b.MaxTimestamp < timestamp || b.IsControl() { // clients see no control records
+		if !b.HasRecords() || b.TimestampBound() < timestamp {
 			return nil
 		}
 		for r, err := range b.Records() {
@@ -181,8 +181,18 @@ func firstAt(walk walk, from, timestamp, upTo int64) (p Position, found bool, er
 func maxTimestamp(walk walk, from, upTo int64) (int64, error) {
 	largest := int64(math.MinInt64)
 	err := walk(from, upTo, func(b record.Batch) error {
-		if b.Count > 0 && !b.IsControl() {
+		if !b.HasRecords() {
+			return nil
+		}
+		if b.TimestampBound() == b.MaxTimestamp {
 			largest = max(largest, b.MaxTimestamp)
+			return nil
+		}
+		for r, err := range b.Records() {
+			if err != nil {
+				return fault(LogCorrupt, "batch at offset %d: %v", b.BaseOffset, err)
+			}
+			largest = max(largest, r.Timestamp)
 		}
 		return nil
 	})
