@@ -42,7 +42,7 @@ type (
 	InitProducer struct{ ID raft.RequestID }
 
 	// Read is a client's Fetch. It returns committed batches, starting with the one that contains Offset.
-	// The response is a ReadResult; it waits up to MaxWait for MinBytes.
+	// The response is a ReadResult; it waits up to MaxWait until MinBytes are available, even if it cannot hold that many.
 	Read struct {
 		ID          raft.RequestID
 		LeaderEpoch raft.Epoch // the client's current leader epoch; negative: not given

@@ -23,7 +23,7 @@ type ClientBatch struct {
 
 // CheckProduce validates the records of a Produce request. Call it on the goroutine that received the
 // request, because decompression may be slow. maxBytes limits the batch size. Any error is a
-// *record.Rejection. The result keeps raw. Each visit function is called for every record.
+// *record.Rejection. The result keeps raw, whose header it may correct. Each visit function is called for every record.
 func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(record.Record)) (ClientBatch, error) {
 	if len(raw) > maxBytes {
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d",

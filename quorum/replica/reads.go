@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
@@ -14,6 +15,9 @@ import (
 type parkedRead struct {
 	request Read
 	until   raft.Instant
+	// enough is the value of state.Groups.DataBytes at which MinBytes are available. Comparing the two is all that
+	// MinBytes costs after a commit.
+	enough int64
 }
 
 // Each timeout costs a scan of all parked reads. With manyReads or more, timeouts are therefore rounded down to a multiple
@@ -25,21 +29,25 @@ const (
 
 // read answers a client's Fetch, or parks it.
 func (r *Replica) read(e Read) {
-	if r.tryRead(e, false) {
+	p := parkedRead{request: e}
+	if e.MinBytes > 1 {
+		p.enough = r.groupState.DataBytes() + int64(max(e.MinBytes-r.log.Backlog(e.Offset, r.TopicEnd()), 0))
+	}
+	if r.tryRead(p, false) {
 		return
 	}
 	if e.MaxWait <= 0 || len(r.reads) >= r.cfg.MaxParkedReads {
-		r.tryRead(e, true)
+		r.tryRead(p, true)
 		return
 	}
-	until := r.now.Add(e.MaxWait)
+	p.until = r.now.Add(e.MaxWait)
 	if len(r.reads) >= manyReads && e.MaxWait >= 4*timeoutGrain {
-		until -= until % raft.Instant(timeoutGrain)
+		p.until -= p.until % raft.Instant(timeoutGrain)
 	}
-	if len(r.reads) == 0 || until < r.readsDue {
-		r.readsDue = until
+	if len(r.reads) == 0 || p.until < r.readsDue {
+		r.readsDue = p.until
 	}
-	r.reads = append(r.reads, parkedRead{request: e, until: until})
+	r.reads = append(r.reads, p)
 }
 
 // releaseReads completes every parked read that has enough records or has timed out.
@@ -54,7 +62,7 @@ func (r *Replica) releaseReads(grown bool) {
 	r.readsDue = raft.Never
 	r.reads = slices.DeleteFunc(r.reads, func(p parkedRead) bool {
 		late := p.until <= r.now
-		done := (late || grown) && r.tryRead(p.request, late)
+		done := (late || grown) && r.tryRead(p, late)
 		if done && p.request.Offset < end {
 			served++
 		}
@@ -67,9 +75,9 @@ func (r *Replica) releaseReads(grown bool) {
 }
 
 // tryRead responds if there is an error or enough records, and reports whether it did. If last is set,
-// it responds in any case.
-func (r *Replica) tryRead(e Read, last bool) bool {
-	end := r.TopicEnd()
+// it responds in any case. It decides without reading the log.
+func (r *Replica) tryRead(p parkedRead, last bool) bool {
+	e, end := p.request, r.TopicEnd()
 	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
 	result.Error = r.checkRead(e)
 	if result.Error != raft.NoError {
@@ -80,15 +88,15 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 		r.answer(e.ID, result)
 		return true
 	}
-	if e.Offset < end && !last && r.throttle.holds(e.Offset, r.now) {
+	hasEnough := e.MinBytes <= 0 || (e.Offset < end && r.groupState.DataBytes() >= p.enough)
+	if !last && (!hasEnough || (e.Offset < end && r.throttle.holds(e.Offset, r.now))) {
 		return false
 	}
-	if e.Offset < end && r.cfg.AsyncReads && e.MinBytes <= 1 {
+	switch {
+	case e.Offset >= end:
+	case r.cfg.AsyncReads:
 		result.Range = r.rangeOf(e)
-		r.answer(e.ID, result)
-		return true
-	}
-	if e.Offset < end {
+	default:
 		records, err := r.rangeOf(e).Read()
 		if err != nil {
 			r.fail(fatalOf("read the log", err))
@@ -97,9 +105,6 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 		if len(records) > 0 {
 			result.Records = records
 		}
-	}
-	if len(result.Records) < e.MinBytes && !last {
-		return false
 	}
 	r.answer(e.ID, result)
 	return true
@@ -226,6 +231,7 @@ func (r *Replica) offsetByTime(e ListOffsets) {
 type Range struct {
 	read        func(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error)
 	find        func(offset int64, maxBytes int, upTo int64) (storage.Records, error)
+	nextRecord  func(offset, upTo int64) (int64, error)
 	offset, end int64
 	maxBytes    int
 
@@ -244,11 +250,12 @@ var ErrOutdated = errors.New("a newer snapshot has replaced the records")
 // opaque mode the topic is only the log.
 func (r *Replica) rangeOf(e Read) *Range {
 	g := &Range{
-		read: r.dir.ReadFrom, find: r.dir.FindFrom, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes,
+		read: r.dir.ReadFrom, find: r.dir.FindFrom, nextRecord: r.dir.NextRecord, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes,
 		dir: r.dir, committed: max(r.highWatermark, r.snapshots.newest.ID.Offset),
 	}
 	if r.cfg.Snapshots.Opaque {
-		g.read, g.find, g.opaque = r.log.Read, r.log.Find, true
+		g.read, g.find, g.nextRecord = r.log.Read, r.log.Find, r.log.NextRecord
+		g.opaque = true
 	}
 	return g
 }
@@ -295,6 +302,27 @@ func (g *Range) ReadInto(buf []byte) ([]byte, error) {
 	}
 	return records, nil
 }
+
+// ReadRecords is like Read, but returns only batches with records from the Range's offset on. It skips any number of
+// other batches to find one, so an empty result means that the Range has no record.
+func (g *Range) ReadRecords() ([]byte, error) {
+	for offset := g.offset; offset < g.end; {
+		raw, err := g.Between(offset, g.end).Read()
+		if raw = record.DropEmpty(raw, offset); err != nil || len(raw) > 0 {
+			return raw, err
+		}
+		if offset, err = g.nextRecord(offset, g.end); err != nil {
+			return nil, fmt.Errorf("find a record after offset %d: %w", g.offset, err)
+		}
+	}
+	if g.dir.Covered(g.committed) {
+		return nil, ErrOutdated
+	}
+	return nil, nil
+}
+
+// Size estimates how many bytes a read returns.
+func (g *Range) Size() int { return min(g.dir.Log.Backlog(g.offset, g.end), g.maxBytes) }
 
 // Find is like Read, for a caller that can send the batches directly from their file.
 func (g *Range) Find() (storage.Records, error) {

@@ -664,3 +664,21 @@ func TestUnknownControlRecordIsFatal(t *testing.T) {
 		t.Errorf("the log ends at %d: it was appended", end)
 	}
 }
+
+// A waiting read costs the replica no read of the log, whatever its MinBytes, and gets its response with the batch that reaches them.
+func TestMinBytesAreCountedWithoutReading(t *testing.T) {
+	d := newDriver(t, 1)
+	d.pass(10 * time.Second)
+	d.r.cfg.AsyncReads = true
+	size := len(d.batch(-1, -1, 2).bytes)
+	id := d.read(d.r.HighWatermark(), 3*size, time.Second)
+	for n := range 3 {
+		if d.answered(id) {
+			t.Fatalf("answered after %d of 3 batches", n)
+		}
+		d.produce(d.batch(-1, -1, 2), 0)
+	}
+	if got := answer[ReadResult](d, id); got.Range == nil || len(got.Records) > 0 {
+		t.Errorf("got %+v, want a Range for the driver to read", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -15,11 +16,18 @@ type Groups struct {
 	values    map[string][]byte
 	bytes     int
 	recordEnd int64
+	dataBytes int64
 	complete  bool
 
 	// The fields below hold the batches that are not committed yet, in log order.
-	dataEnds []int64 // end offsets of data batches
-	batches  []groupBatch
+	data    []dataBatch
+	batches []groupBatch
+}
+
+// dataBatch is a batch that is not a control batch.
+type dataBatch struct {
+	end  int64
+	size int
 }
 
 // groupBatch is a batch of group records.
@@ -49,7 +57,7 @@ func (n *Groups) Begin(end int64, groups *record.GroupSnapshot) {
 // Append records a batch that was appended to the log. The batch must have been validated.
 func (n *Groups) Append(b record.Batch) {
 	if !b.IsControl() {
-		n.dataEnds = append(n.dataEnds, b.NextOffset())
+		n.data = append(n.data, dataBatch{end: b.NextOffset(), size: b.Size})
 		return
 	}
 	records, err := record.GroupRecords(b)
@@ -63,10 +71,13 @@ func (n *Groups) Append(b record.Batch) {
 
 // Committed applies all batches below the high watermark.
 func (n *Groups) Committed(highWatermark int64) {
-	passed, _ := slices.BinarySearch(n.dataEnds, highWatermark+1)
+	passed := n.dataBefore(highWatermark)
+	for _, b := range n.data[:passed] {
+		n.recordEnd = max(n.recordEnd, b.end)
+		n.dataBytes += int64(b.size)
+	}
 	if passed > 0 {
-		n.recordEnd = max(n.recordEnd, n.dataEnds[passed-1])
-		n.dataEnds = rest(n.dataEnds, passed)
+		n.data = rest(n.data, passed)
 	}
 	passed = 0
 	for passed < len(n.batches) && n.batches[passed].end <= highWatermark {
@@ -74,6 +85,11 @@ func (n *Groups) Committed(highWatermark int64) {
 		passed++
 	}
 	n.batches = rest(n.batches, passed)
+}
+
+// dataBefore counts the pending data batches that end at or before the offset.
+func (n *Groups) dataBefore(offset int64) int {
+	return sort.Search(len(n.data), func(i int) bool { return n.data[i].end > offset })
 }
 
 // rest returns s[from:], or nil if that is empty, so that the array can be freed.
@@ -86,8 +102,7 @@ func rest[E any](s []E, from int) []E {
 
 // Truncate drops the batches at and after offset, which is never below the high watermark.
 func (n *Groups) Truncate(offset int64) {
-	kept, _ := slices.BinarySearch(n.dataEnds, offset+1)
-	n.dataEnds = n.dataEnds[:kept]
+	n.data = n.data[:n.dataBefore(offset)]
 	n.batches = slices.DeleteFunc(n.batches, func(b groupBatch) bool { return b.end > offset })
 }
 
@@ -133,12 +148,15 @@ func (n *Groups) Complete() bool { return n.complete }
 // topic.
 func (n *Groups) RecordEnd() int64 { return n.recordEnd }
 
+// DataBytes counts the bytes of the data batches that were committed. It never decreases, and only its differences have a meaning.
+func (n *Groups) DataBytes() int64 { return n.dataBytes }
+
 // AppendedRecordEnd is RecordEnd including the batches that are not committed yet.
 func (n *Groups) AppendedRecordEnd() int64 {
-	if len(n.dataEnds) == 0 {
+	if len(n.data) == 0 {
 		return n.recordEnd
 	}
-	return max(n.recordEnd, n.dataEnds[len(n.dataEnds)-1])
+	return max(n.recordEnd, n.data[len(n.data)-1].end)
 }
 
 // Snapshot returns the group state for the next checkpoint, or nil if it may be incomplete. It may be
