@@ -20,8 +20,8 @@ func TestKafkasTools(t *testing.T) {
 	tests := []struct{ tool, arguments, says string }{
 		{"TopicCommand", "--list", `^__cluster_metadata\n`},
 		{"TopicCommand", "--describe", `PartitionCount: 1\s+ReplicationFactor: 4\s+Configs: cleanup.policy=compact`},
-		{"TopicCommand", "--create --topic orders", "create a second quorum for another topic"},
-		{"TopicCommand", "--delete " + ours, "create a second quorum for another topic"},
+		{"TopicCommand", "--create --topic orders", "turn off a framework's helper topics .* or create a second quorum"},
+		{"TopicCommand", "--delete " + ours, "this quorum has one topic"},
 		{"ConfigCommand", "--describe " + ours, `max.message.bytes=8388608`},
 		{"ConfigCommand", "--describe --all --broker 1", `topic.mode=keyed`},
 		{"ConfigCommand", "--alter --add-config retention.ms=1 " + ours, "is its file: change that"},

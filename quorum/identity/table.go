@@ -69,6 +69,9 @@ func decideClient(request int16, by Caller) Verdict {
 	}
 }
 
+// Sender returns the caller's kind in package wire. It is 0 for ByPlain, which may send everything.
+func (c Caller) Sender() wire.Senders { return senderOf[c] }
+
 var senderOf = [callerCount]wire.Senders{
 	ByVoter: wire.Members, ByObserver: wire.Members, ByAnonymous: wire.Anonymous, ByBackup: wire.Anonymous,
 	ByAdmin: wire.Admins, ByAppender: wire.Appenders, ByReader: wire.Readers,

@@ -46,8 +46,8 @@ func (s *server) handleClient(r *request) error {
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
 		if body.Others && s.topicLog.Allow(s.now()) { // log the reason, since a Metadata response cannot carry it
-			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer",
-				r.conn.Remote.String())
+			s.Log.Warn("Refused to create another topic: a quorum has only one; "+wire.OtherTopicAdvice, "topic", s.cfg.TopicName,
+				"peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadataFor(r))
 		return nil
@@ -70,7 +70,9 @@ func (s *server) handleClient(r *request) error {
 // produce appends one batch. With acks=0 the client gets no response and no durability guarantee (see
 // request.noAck).
 func (s *server) produce(r *request, p *wire.ProduceRequest) error {
-	r.noAck = p.Acks == 0
+	if p.Acks == 0 {
+		r.noAck, r.onLoss = true, s.logLoss
+	}
 	r.conn.Protect()
 	arrived := s.now()
 	if p.Acks < -1 || p.Acks > 1 {
@@ -103,7 +105,10 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		r.reply(&wire.ProduceResponse{Error: rejected.Code, Message: rejected.Error(), Records: rejected.Records, Hint: noHint})
 		return nil
 	}
-	event := replica.Produce{ID: r.id, Batch: batch, Timeout: min(max(p.Timeout, time.Millisecond), maxAppendWait)}
+	event := replica.Produce{ID: r.id, Batch: batch, Timeout: maxAppendWait}
+	if p.Acks == -1 { // as in Kafka, the request's timeout limits only the wait for other replicas that the producer has asked for
+		event.Timeout = min(max(p.Timeout, time.Millisecond), maxAppendWait)
+	}
 	return s.host.Post(func(l *Loop) {
 		began := l.now()
 		ask(l, r, event, func(done replica.ProduceResult) {
@@ -124,6 +129,13 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			}
 		})
 	})
+}
+
+// logLoss reports a failed Produce with acks=0, of which its producer does not learn.
+func (s *server) logLoss(r *request, code raft.ErrorCode) {
+	if s.lossLog.Allow(s.now()) {
+		s.Log.Warn("Dropped a batch with acks=0, and its producer gets no error: set acks=all", "peer", r.conn.Remote.String(), "reason", wire.ErrorName(code))
+	}
 }
 
 // refusal returns the error message that accompanies the error code of a rejected append.
@@ -186,6 +198,10 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		r.reply(resp)
 		return nil
 	}
+	if resp := s.emptyPoll(f, v); resp != nil {
+		r.replyAtEnd(resp)
+		return nil
+	}
 	r.onStop = s.releaseReader
 	read := replica.Read{
 		ID:          r.id,
@@ -196,6 +212,23 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		MaxWait:     min(f.MaxWait, maxReadWait),
 	}
 	return s.serveRead(r, read, f.Filter)
+}
+
+// emptyPoll returns the response to a consumer that is at the end and does not want to wait, or else nil. Such a consumer
+// fetches continuously, so the loop must not serve it. The view suffices, because the loop publishes a commit before it
+// acknowledges it.
+func (s *server) emptyPoll(f *wire.ClientFetchRequest, v *view) *wire.ClientFetchResponse {
+	waits := f.MinBytes > 0 && f.MaxWait > 0
+	atEnd := f.Offset >= v.TopicEnd && f.Offset <= v.Committed
+	sameEpoch := f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch
+	if waits || !atEnd || !sameEpoch || f.Filter != nil {
+		return nil
+	}
+	resp := &wire.ClientFetchResponse{HighWatermark: f.Offset, ReadReplica: raft.None, Hint: noHint}
+	if s.cfg.TopicMode == config.Opaque {
+		resp.LogStart = v.LogStart
+	}
+	return resp
 }
 
 // followsRedirects reports whether the response to a consumer's Fetch may name a preferred read replica.
@@ -265,68 +298,4 @@ func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRe
 			r.reply(&wire.OffsetForLeaderEpochResponse{Error: done.Error, Epoch: done.Epoch, EndOffset: done.End})
 		})
 	})
-}
-
-// viewForMetadata returns the current view, but waits briefly for the voters of a quorum that has just formed.
-func (s *server) viewForMetadata() *view {
-	v := s.view.Load()
-	// A client keeps the first response that names a leader for minutes. If that listed only the leader, the client
-	// could not find the next one.
-	for v.AwaitsVoters(s.now()) {
-		time.Sleep(10 * time.Millisecond)
-		v = s.view.Load()
-	}
-	return v
-}
-
-// metadata returns the leader and all members that clients can connect to.
-func metadata(v *view) *wire.MetadataResponse {
-	m := &wire.MetadataResponse{
-		Brokers:    v.Nodes(config.Client),
-		Controller: v.LeaderForClients(),
-		Leader:     v.LeaderForClients(),
-		Epoch:      v.Election.Epoch,
-	}
-	if v.Table.Version == 0 && !v.IsVoter {
-		// A starting observer knows only itself. Java would forget all other members, and find none if this one were
-		// removed. It ignores an empty list, which a starting Kafka broker returns too.
-		m.Brokers = nil
-	}
-	if _, reachable := v.Node(m.Leader, config.Client); !reachable {
-		m.Error = wire.LeaderNotAvailable
-		m.Leader = raft.None
-		m.Controller = raft.None
-	}
-	for _, e := range v.Table.Members {
-		if _, serves := raft.Find(e.Listeners, config.Client); serves {
-			// This includes voters that have stopped fetching, so that dashboards show them as out of sync.
-			m.Replicas = append(m.Replicas, e.Key.ID)
-		}
-	}
-	for _, n := range m.Brokers {
-		if _, votes := v.Voters.ByID(n.ID); votes {
-			m.InSync = append(m.InSync, n.ID)
-		}
-	}
-	return m
-}
-
-// metadataFor adapts the metadata to one client. It rewrites the addresses for the client's listener
-// before it calls addStandIns, because that function copies the leader's address.
-func (s *server) metadataFor(r *request) *wire.MetadataResponse {
-	v := s.viewForMetadata()
-	m := metadata(v)
-	if r.route != nil {
-		r.route.apply(m)
-		r.route = nil
-	}
-	if m.Leader == raft.None {
-		// librdkafka 2.4 to 2.6 keeps the first leader that it learns for an epoch, even if that is none. Kafka never has
-		// both in one epoch, but a member enters an epoch before the election.
-		m.Epoch--
-	}
-	if r.needsStandIns() {
-		addStandIns(m, v.Table)
-	}
-	return m
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
 // The error must be one that producers retry. COORDINATOR_NOT_AVAILABLE makes the Java producer look
@@ -58,34 +57,6 @@ func TestLargeAppendsAreAnswered(t *testing.T) {
 	})
 }
 
-// Old clients, such as kafka-python 2.0.2, show control records as data. So they get none, with any
-// fetch.min.bytes.
-func TestOldConsumersGetNoControlRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 0)
-		leader := c.leader()
-		c.append(c.client(), keyed("k", "v"))
-		for _, minBytes := range []int32{1, 100} {
-			request := kmsg.NewPtrFetchRequest()
-			request.MinBytes, request.MaxBytes = minBytes, 1<<20
-			p := kmsg.NewFetchRequestTopicPartition()
-			p.PartitionMaxBytes = 1 << 20
-			request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-			response := mustAsk[*kmsg.FetchResponse](c, leader, pinned{request, preferredReadReplicaSince - 1})
-			records := 0
-			for h, err := range record.Headers(response.Topics[0].Partitions[0].RecordBatches) {
-				if err != nil || h.IsControl() {
-					t.Errorf("at least %d bytes: %+v, %v", minBytes, h, err)
-				}
-				records += int(h.Count)
-			}
-			if records != 1 {
-				t.Errorf("at least %d bytes: %d records, want 1", minBytes, records)
-			}
-		}
-	})
-}
-
 // Old clients never leave a member that serves them, even if it is partitioned. So only the leader
 // serves them.
 func TestOldConsumersAreSentToTheLeader(t *testing.T) {
@@ -101,17 +72,20 @@ func TestOldConsumersAreSentToTheLeader(t *testing.T) {
 	})
 }
 
-// Kafka's quorum tool picks one member, and retries at that member until it succeeds.
+// Kafka's quorum tool picks one member, and retries at that member until it succeeds. It always asks for the default topic.
 func TestEveryMemberDescribesTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1)
+		c := &cluster{t: t, topic: "flags"}
+		c.form(3, 1)
 		leader := c.leader()
 		for _, m := range c.members {
-			request := kmsg.NewPtrDescribeQuorumRequest()
-			request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-			p := mustAsk[*kmsg.DescribeQuorumResponse](c, m, request).Topics[0].Partitions[0]
-			if p.ErrorCode != 0 || p.LeaderID != int32(leader.ID) || len(p.CurrentVoters) != 3 {
-				t.Errorf("member %d: %v, leader %d, %d voters", m.ID, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
+			for _, name := range []string{topic, "flags"} {
+				request := kmsg.NewPtrDescribeQuorumRequest()
+				request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: name, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+				got := mustAsk[*kmsg.DescribeQuorumResponse](c, m, request).Topics[0]
+				if p := got.Partitions[0]; got.Topic != name || p.ErrorCode != 0 || p.LeaderID != int32(leader.ID) || len(p.CurrentVoters) != 3 {
+					t.Errorf("member %d, asked for %s: %+v", m.ID, name, got)
+				}
 			}
 		}
 	})
@@ -162,5 +136,74 @@ func TestErrorWithoutAcksClosesTheConnection(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestDroppedBatchWithoutAcksIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		request := produce(build(t, -1, -1, -1, 1), 0)
+		request.SetVersion(9)
+		for _, m := range c.members {
+			for range 3 {
+				newWire(t, m).send(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1))
+			}
+			time.Sleep(time.Second)
+			want := 1
+			if m == leader {
+				want = 0
+			}
+			if lines := m.logs.with("Dropped a batch with acks=0"); len(lines) != want {
+				t.Errorf("member %d with leader %d logged %q, want %d lines", m.ID, leader.ID, lines, want)
+			}
+		}
+	})
+}
+
+// With acks=1 the response waits for the commit however short the request's timeout is.
+func TestTimeoutAppliesOnlyToAcksAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		for acks, want := range map[int16]error{1: nil, -1: kerr.RequestTimedOut} {
+			const pause = 200 * time.Millisecond
+			for _, m := range c.others(leader) {
+				go m.process.host.Post(func(*Loop) { time.Sleep(pause) }) //nolint:errcheck // the member is running
+			}
+			synctest.Wait()
+			request := produce(build(t, -1, -1, -1, 1), acks).(pinned).Request.(*kmsg.ProduceRequest)
+			request.Version, request.TimeoutMillis = 9, 0
+			began := time.Now()
+			p := newWire(t, leader).request("app", request).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			if !errors.Is(code(p.ErrorCode), want) || (want == nil && time.Since(began) < pause) {
+				t.Errorf("acks=%d: %v after %s, want %v", acks, code(p.ErrorCode), time.Since(began), want)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+// A healthy quorum is not under-replicated, a lost voter shows, and quorum/client finds only voters in the ISR.
+func TestObserversAreInTheISRWhileEveryVoterIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		leader := c.leader()
+		expect := func(clientID string, inSync int) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			for _, m := range []*testMember{leader, c.members[4]} {
+				p := newWire(t, m).request(clientID, &kmsg.MetadataRequest{Version: 7}).(*kmsg.MetadataResponse).Topics[0].Partitions[0]
+				if len(p.Replicas) != 5 || len(p.ISR) != inSync {
+					t.Errorf("%s at member %d: replicas %v, ISR %v, want %d of 5", clientID, m.ID, p.Replicas, p.ISR, inSync)
+				}
+			}
+		}
+		expect("app", 5)
+		expect("quorum", 3)
+		c.killMember(c.members[3])
+		expect("app", 4)
+		c.killMember(c.others(leader)[0])
+		expect("app", 2)
 	})
 }

@@ -24,7 +24,7 @@ func (s *server) describeQuorum(r *request, body raft.Request) error {
 				answer()
 				return
 			}
-			frame := wire.DescribeQuorumFrame(r.Header, s.codecs.client.Topic, forwardedPrefix+r.ClientID)
+			frame := wire.DescribeQuorumFrame(r.Request, forwardedPrefix+r.ClientID)
 			s.forwardToLeader(leader, frame, func(response []byte, err error) {
 				if err != nil {
 					s.Log.Debug("Could not ask the leader for the quorum's progress", "leader", leader.Key.ID, "err", err)
@@ -50,6 +50,10 @@ func (s *server) describeConfigs() *wire.DescribeConfigsResponse {
 			value = k.Default
 		}
 		d.Member = append(d.Member, wire.Setting{Name: k.Name, Value: value, Doc: k.Doc, Default: !set})
+	}
+	// These are not keys of a member, but tools read them to learn what they can do.
+	for _, name := range []string{"auto.create.topics.enable", "delete.topic.enable"} {
+		d.Member = append(d.Member, wire.Setting{Name: name, Value: "false", Doc: "A quorum always has exactly one topic."})
 	}
 	cleanup := "compact"
 	if s.cfg.TopicMode == config.Opaque {

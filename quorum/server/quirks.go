@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// This file adapts redirects to the client libraries that mishandle them. It looks only at the connection of the
+// This file adapts responses, mostly redirects, to the client libraries that mishandle them. It looks only at the connection of the
 // request, so a member remembers nothing about clients. See docs/adr/0041-redirect-only-clients-that-come-back.md.
 
 // redirectableClients are prefixes of the software names of libraries that return to the leader if their metadata
@@ -54,3 +54,10 @@ func addStandIns(m *wire.MetadataResponse, table *wire.MemberTable) {
 		}
 	}
 }
+
+// isOwnClient reports whether the request is from quorum/client, which has sent this client ID in every release.
+func (r *request) isOwnClient() bool { return r.ClientID == "quorum" }
+
+// mayBeKafkaGo reports whether a Fetch may be from the Reader of segmentio/kafka-go. After a response without a record, it
+// goes back to offset 1 unless the high watermark is its own offset.
+func (r *request) mayBeKafkaGo() bool { return r.Version == 10 && !r.named }

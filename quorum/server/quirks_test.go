@@ -1,6 +1,15 @@
 package server
 
-import "testing"
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
 
 func TestOnlyKnownLibrariesCopeWithAnyRedirect(t *testing.T) {
 	for _, c := range []struct {
@@ -23,5 +32,28 @@ func TestOnlyKnownLibrariesCopeWithAnyRedirect(t *testing.T) {
 		if got := mayStall(c.software, c.version); got != c.mayStall {
 			t.Errorf("mayStall(%q, %q) = %t, want %t", c.software, c.version, got, c.mayStall)
 		}
+	}
+}
+
+func TestOwnClientIsRecognized(t *testing.T) {
+	ours, theirs := net.Pipe()
+	ctx, cancel := context.WithCancel(t.Context())
+	var dialed atomic.Bool
+	log, err := (&client.Client{Dial: func(context.Context, string, string) (net.Conn, error) {
+		if dialed.Swap(true) {
+			return nil, net.ErrClosed
+		}
+		return theirs, nil
+	}}).OpenLog([]string{"member:9092"}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var appending sync.WaitGroup
+	appending.Go(func() { _, _ = log.Append(ctx, []byte("k"), nil) }) // it gets no response
+	defer func() { cancel(); ours.Close(); log.Close(); appending.Wait() }()
+	frame := (&wireClient{t: t, conn: ours, buf: make([]byte, 1000)}).receive()
+	decoded, err := (&wire.Codec{Serves: wire.Clients}).Decode(frame)
+	if err != nil || !(&request{Request: decoded}).isOwnClient() {
+		t.Errorf("the first request of quorum/client is %+v, %v", decoded, err)
 	}
 }

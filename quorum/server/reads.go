@@ -27,11 +27,12 @@ func (s *server) serveRead(r *request, read replica.Read, filter *wire.Filter) e
 		ask(l, r, read, func(done replica.ReadResult) {
 			resp := l.fetchResponse(done)
 			if done.Range == nil {
-				r.replyRecords(resp, wire.Extra{}, storage.Records{Bytes: shownTo(r, done.Records)})
+				r.replyAtEnd(resp)
 				return
 			}
-			key, records := keyOf(read, resp), done.Range
-			l.dueReads[key] = append(l.dueReads[key], logRead{r, func() error { return s.sendRange(r, read, filter, resp, records) }})
+			key, records := keyOf(r, read, resp), done.Range
+			send := func() error { return s.sendRange(r, read, filter, resp, records) }
+			l.dueReads[key] = append(l.dueReads[key], logRead{request: r, run: func() error { return s.paceRange(r, records, send) }})
 		})
 	})
 }
@@ -43,35 +44,59 @@ func (l *Loop) fetchResponse(done replica.ReadResult) *wire.ClientFetchResponse 
 	}
 }
 
-func keyOf(read replica.Read, resp *wire.ClientFetchResponse) readKey {
-	return readKey{offset: read.Offset, end: resp.HighWatermark, maxBytes: read.MaxBytes}
+// replyAtEnd responds to a Fetch without records.
+func (r *request) replyAtEnd(resp *wire.ClientFetchResponse) {
+	if resp.Error == raft.NoError && r.fetchForm() == neverEmpty {
+		resp.HighWatermark = r.Body.(*wire.ClientFetchRequest).Offset
+	}
+	r.reply(resp)
+}
+
+func keyOf(r *request, read replica.Read, resp *wire.ClientFetchResponse) readKey {
+	return readKey{offset: read.Offset, end: resp.HighWatermark, maxBytes: read.MaxBytes, form: r.fetchForm()}
+}
+
+// sendsFromFile reports whether the records of the response to a consumer can go from their file to the connection.
+func (r *request) sendsFromFile() bool { return r.Splits() && r.fetchForm() == asStored }
+
+// paceRange calls send. A response that must be copied waits for its turn before the read, when it holds no memory yet.
+func (s *server) paceRange(r *request, records *replica.Range, send func() error) error {
+	if r.sendsFromFile() {
+		return send()
+	}
+	delay := s.catchUpDelay(records.Size())
+	if delay == 0 {
+		return send()
+	}
+	time.AfterFunc(delay, func() { s.readInBackground(logRead{request: r, run: send}) })
+	return nil
 }
 
 // sendRange reads the records for a consumer's Fetch, and responds.
 func (s *server) sendRange(r *request, read replica.Read, filter *wire.Filter, resp *wire.ClientFetchResponse, records *replica.Range) (err error) {
 	var found storage.Records
-	key := keyOf(read, resp)
+	key := keyOf(r, read, resp)
 	key.snapshot, err = records.Compacted()
 	switch {
 	case err != nil:
-	case r.Splits() && r.Version >= preferredReadReplicaSince:
+	case r.sendsFromFile():
 		found, err = s.lastRead.find(s.now(), key, func() (storage.Records, error) { return findIn(records, key.snapshot) })
 	default:
-		found.Bytes, err = records.Read()
-		found.Bytes = shownTo(r, found.Bytes)
-	}
-	if errors.Is(err, replica.ErrOutdated) {
-		// A new snapshot has replaced the records, so start the read again. Use another goroutine, because
-		// posting may block and this one holds the semaphore s.reading.
-		s.host.Go(func() {
-			if s.serveRead(r, read, filter) != nil {
-				r.drop()
-			}
+		found, err = s.lastRead.find(s.now(), key, func() (storage.Records, error) {
+			raw, err := key.form.read(records, key.end)
+			return storage.Records{Bytes: raw}, err
 		})
-		return nil
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, replica.ErrOutdated): // a new snapshot has replaced the records
+		s.readAgain(r, read, filter)
+		return nil
+	case err != nil:
 		return err
+	case key.form == neverEmpty && found.Size() == 0:
+		read.Offset = key.end // wait there for a record
+		s.readAgain(r, read, filter)
+		return nil
 	}
 	resp.Scanned = filter != nil
 	if resp.Scanned && read.Offset < key.snapshot.End {
@@ -83,6 +108,15 @@ func (s *server) sendRange(r *request, read replica.Read, filter *wire.Filter, r
 	}
 	s.replyAfter(delay, r, resp, found)
 	return nil
+}
+
+// readAgain calls serveRead on another goroutine, because posting may block and the caller holds the semaphore s.reading.
+func (s *server) readAgain(r *request, read replica.Read, filter *wire.Filter) {
+	s.host.Go(func() {
+		if s.serveRead(r, read, filter) != nil {
+			r.drop()
+		}
+	})
 }
 
 // findIn returns the records of a range, or ErrOutdated unless the topic begins with the given snapshot.
@@ -110,15 +144,6 @@ func (s *server) replyAfter(delay time.Duration, r *request, resp *wire.ClientFe
 	default:
 		r.replyRecords(resp, wire.Extra{}, found)
 	}
-}
-
-// shownTo returns the records to send to the client of r. It hides control records from old clients,
-// which would deliver them to the application as data.
-func shownTo(r *request, records []byte) []byte {
-	if r.Version < preferredReadReplicaSince {
-		return record.HideControl(records)
-	}
-	return records
 }
 
 // readsPerGoroutine is how many consumers one goroutine responds to after a commit. A new goroutine costs as much

@@ -26,6 +26,10 @@ type request struct {
 	// flight until its result is known, or such a client could exhaust memory. An error closes the
 	// connection, as in Kafka: that is the only way to make the client look up the leader again.
 	noAck bool
+	// onLoss, if set, is called if a request with noAck fails.
+	onLoss func(*request, raft.ErrorCode)
+	// named is set if the client has sent its software name. Unlike conn.Software, any goroutine may read it.
+	named bool
 	// onStop, if set, is called if the member stops before the request has a result. It reports whether it
 	// has responded. If it has not, the connection is closed.
 	onStop func(*request) bool
@@ -80,7 +84,7 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return fmt.Errorf("%v with acks=0 names a partition that does not exist: expected partition 0 of topic %s", decoded.Header, codec.Topic)
 	}
 	s.metrics.Requests.Count(listener, decoded.Key)
-	r := &request{Request: decoded, id: s.newID(), conn: conn, codec: codec, in: in, errors: told}
+	r := &request{Request: decoded, id: s.newID(), conn: conn, codec: codec, in: in, errors: told, named: conn.Software != ""}
 	if listener == config.External && s.cfg.ServesExternal() {
 		r.route = s.fromOutside
 	}
@@ -135,6 +139,9 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 	}
 	switch {
 	case r.noAck && code != raft.NoError:
+		if r.onLoss != nil {
+			r.onLoss(r, code)
+		}
 		r.in.Close(fmt.Errorf("%v with acks=0: %s", r.Header, wire.ErrorName(code)))
 	case r.noAck && r.HasUnknownPartitions(): // the batch was appended, but the client must learn about the other partitions
 		r.in.Close(fmt.Errorf("%v with acks=0 names a partition that does not exist, too", r.Header))

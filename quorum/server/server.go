@@ -105,6 +105,7 @@ type server struct {
 	foreignUntil  atomic.Int64
 	readerLog     loglimit.Limiter // limits the log message that a reader was refused
 	groupUsageLog loglimit.Limiter // limits the log message that groups are near their limits
+	lossLog       loglimit.Limiter // limits the log message that a batch with acks=0 was dropped
 	topicLog      loglimit.Limiter // limits the log message that a client asked for another topic
 }
 

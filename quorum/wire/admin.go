@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Requests from admin tools and dashboards. All are read-only: a member is configured only through its
+// Requests from admin tools and dashboards. None changes anything: a member is configured only through its
 // file.
 
 type (
@@ -79,7 +79,8 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 			entry := kmsg.NewDescribeConfigsResponseResourceConfig()
 			entry.Name = s.Name
 			entry.Value = new(s.Value)
-			entry.ReadOnly = true
+			// Kafka reports a topic's settings as writable. MirrorMaker copies only those, so its copy would not be compacted.
+			entry.ReadOnly = asked.ResourceType != kmsg.ConfigResourceTypeTopic
 			entry.IsDefault = s.Default
 			entry.Source = source
 			if s.Default {

@@ -162,8 +162,12 @@ func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 	var echo []metadataEcho
 	for _, t := range req.Topics {
 		e := metadataEcho{name: t.Topic, id: t.TopicID}
-		e.ours = t.Topic != nil && *t.Topic == c.Topic || t.Topic == nil && t.TopicID == c.TopicID
-		m.Ours, m.Others = m.Ours || e.ours, m.Others || makes && !e.ours && t.Topic != nil
+		if e.id != (raft.UUID{}) {
+			e.name = nil // an ID takes precedence: Java sends an empty name with it
+		}
+		e.ours = (e.name != nil && *e.name == c.Topic) || (e.name == nil && e.id == c.TopicID)
+		m.Ours = m.Ours || e.ours
+		m.Others = m.Others || (makes && !e.ours && e.name != nil)
 		echo = append(echo, e)
 	}
 	// A null list asks for all topics, and an empty list for none. Version 0 has no null, so there the
@@ -173,11 +177,14 @@ func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 		echo = []metadataEcho{{ours: true}}
 	}
 	r.Body, r.echo = m, echo
+	r.operations, r.clusterOperations = req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations
 }
 
 func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.ClusterID, resp.ControllerID = &c.ClusterID, int32(m.Controller)
+	resp.AuthorizedOperations = onCluster.authorized(r.Sender, r.clusterOperations && m.Error != TopicAuthorization)
+	asked := r.Body.(*MetadataRequest)
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(b.ID), Host: b.Host, Port: int32(b.Port), Rack: message(b.Rack)})
 	}
@@ -190,6 +197,7 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 			t.TopicID = c.TopicID
 		case e.ours:
 			t.Topic, t.TopicID = &c.Topic, c.TopicID
+			t.AuthorizedOperations = onTopic.authorized(r.Sender, r.operations)
 			p := kmsg.NewMetadataResponseTopicPartition()
 			p.ErrorCode = int16(m.Error)
 			p.Leader = int32(m.Leader)
@@ -201,9 +209,10 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 				p.ISR = append(p.ISR, int32(id))
 			}
 			t.Partitions = append(t.Partitions, p)
-		case e.name != nil && r.Body.(*MetadataRequest).Others:
+		case e.name != nil && asked.Others && !asked.Ours:
 			// The client wants the topic to be auto-created. INVALID_TOPIC_EXCEPTION makes it fail at once,
-			// whereas after UNKNOWN_TOPIC_OR_PARTITION it would retry for a minute.
+			// whereas after UNKNOWN_TOPIC_OR_PARTITION it would retry for a minute. A client that also names the
+			// quorum's topic must not fail: Java's consumer allows auto-creation by default, and would throw.
 			t.ErrorCode, t.Topic = int16(invalidTopic), e.name
 		case e.name != nil:
 			t.ErrorCode, t.Topic = int16(raft.UnknownTopicOrPartition), e.name

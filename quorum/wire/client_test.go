@@ -231,9 +231,7 @@ func TestMetadata(t *testing.T) {
 				codes = append(codes, topic.ErrorCode)
 			}
 			want := []int16{3, 0, 100, 0}[:len(req.Topics)]
-			if makes = makes || version < 4; makes {
-				want[0] = int16(invalidTopic)
-			}
+			makes = makes || version < 4
 			if !slices.Equal(codes, want) || r.Body.(*MetadataRequest).Others != makes {
 				t.Errorf("errors %v, want %v; %+v", codes, want, r.Body)
 			}

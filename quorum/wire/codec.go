@@ -91,7 +91,7 @@ func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 func (c *Codec) Encode(r *Request, response any, x Extra) Frame {
 	switch response := response.(type) {
 	case raft.DescribeQuorumResponse:
-		return responseFrame(r.Header, c.describeQuorum(response, x))
+		return responseFrame(r.Header, describeQuorum(r, response, x))
 	case raft.FetchResponse:
 		return fetchFrame(r.Header, c.peerFetchResponse(r.Header, response, x), x.Records, x.SectionBytes)
 	case raft.FetchSnapshotResponse:
@@ -99,7 +99,7 @@ func (c *Codec) Encode(r *Request, response any, x Extra) Frame {
 	case raft.Response:
 		return responseFrame(r.Header, c.peerResponse(response))
 	case *DescribeClusterResponse:
-		return responseFrame(r.Header, c.describeCluster(response))
+		return responseFrame(r.Header, c.describeCluster(r, response))
 	case *UpdateFeaturesResponse:
 		return responseFrame(r.Header, c.updateFeatures(r, response))
 	default:

@@ -10,6 +10,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
+// kafkaMetadataTopic is the name by which Kafka's tools ask for any quorum, whatever the name of its topic.
+const kafkaMetadataTopic = "__cluster_metadata"
+
 // decodeDescribeQuorum decodes a DescribeQuorum request. Unless it names exactly the quorum's
 // partition, it is answered here with an error for each partition.
 func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
@@ -17,9 +20,11 @@ func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
 	if err := read(r.Header, body, req); err != nil {
 		return err
 	}
-	if len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && c.named(req.Topics[0].Topic, req.Topics[0].Partitions[0].Partition) {
-		r.Body = raft.DescribeQuorumRequest{}
-		return nil
+	if len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0 {
+		if name := req.Topics[0].Topic; name == c.Topic || name == kafkaMetadataTopic {
+			r.Body, r.echo = raft.DescribeQuorumRequest{}, name
+			return nil
+		}
 	}
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	for _, t := range req.Topics {
@@ -36,7 +41,7 @@ func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
 	return nil
 }
 
-func (c *Codec) describeQuorum(d raft.DescribeQuorumResponse, x Extra) kmsg.Response {
+func describeQuorum(r *Request, d raft.DescribeQuorumResponse, x Extra) kmsg.Response {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	p := kmsg.NewDescribeQuorumResponseTopicPartition()
 	p.ErrorCode = int16(d.Error)
@@ -44,7 +49,7 @@ func (c *Codec) describeQuorum(d raft.DescribeQuorumResponse, x Extra) kmsg.Resp
 	p.LeaderEpoch = int32(d.Epoch)
 	p.HighWatermark = d.HighWatermark
 	p.CurrentVoters, p.Observers = replicaStates(d.Voters, x), replicaStates(d.Observers, x)
-	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: c.Topic, Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}}
+	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: r.echo.(string), Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}}
 	for _, v := range d.Nodes {
 		node := kmsg.DescribeQuorumResponseNode{NodeID: int32(v.Key.ID)}
 		for _, e := range v.Endpoints {
@@ -92,7 +97,7 @@ func (c *Codec) decodeDescribeCluster(r *Request, body []byte) error {
 		resp.ErrorCode = int16(raft.InvalidRequest)
 		resp.ErrorMessage = new("controllers are described from version 1 on")
 	case req.EndpointType == own:
-		r.Body = &DescribeClusterRequest{}
+		r.Body, r.clusterOperations = &DescribeClusterRequest{}, req.IncludeClusterAuthorizedOperations
 		return nil
 	case req.EndpointType == other:
 		resp.ErrorCode = int16(MismatchedEndpointType)
@@ -112,12 +117,13 @@ func (c *Codec) endpointType() int8 {
 	return EndpointBrokers
 }
 
-func (c *Codec) describeCluster(d *DescribeClusterResponse) kmsg.Response {
+func (c *Codec) describeCluster(r *Request, d *DescribeClusterResponse) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.EndpointType = c.endpointType()
 	resp.ClusterID = c.ClusterID
 	resp.ControllerID = -1
 	resp.ErrorCode = int16(d.Error)
+	resp.ClusterAuthorizedOperations = onCluster.authorized(r.Sender, r.clusterOperations && d.Error == raft.NoError)
 	for _, n := range d.Nodes {
 		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port), Rack: message(n.Rack)})
 		if n.ID == d.Controller {
@@ -128,10 +134,11 @@ func (c *Codec) describeCluster(d *DescribeClusterResponse) kmsg.Response {
 }
 
 // DescribeQuorumFrame builds the request that forwards a client's DescribeQuorum. It keeps the
-// client's version and correlation ID, so that the response can be relayed unchanged.
-func DescribeQuorumFrame(h Header, topic, clientID string) []byte {
+// client's version, correlation ID and topic name, so that the response can be relayed unchanged.
+func DescribeQuorumFrame(r *Request, clientID string) []byte {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: r.echo.(string), Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	h := r.Header
 	h.ClientID = clientID
 	return requestFrame(h, req)
 }

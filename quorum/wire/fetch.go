@@ -32,9 +32,9 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	switch {
 	case fetchReplica(req) >= 0:
 		r.Answer = c.refuseFetch(r, raft.InvalidRequest)
-	case req.SessionID != 0:
+	case req.SessionID != 0 && req.SessionEpoch > 0:
 		// Fetch sessions are not supported. Every response has session ID 0, which tells clients to keep
-		// sending full requests, so any other ID is unknown.
+		// sending full requests, so any other ID is unknown. The epochs 0 and -1 mark a full request, whatever its ID.
 		r.Answer = c.refuseFetch(r, FetchSessionNotFound)
 	case ours == nil:
 		r.Answer = c.Encode(r, &ClientFetchResponse{ReadReplica: raft.None}, Extra{})

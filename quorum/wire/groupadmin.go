@@ -28,12 +28,12 @@ func listOf(req *kmsg.ListGroupsRequest) group.List {
 	return group.List{States: req.StatesFilter, Types: req.TypesFilter}
 }
 
-func describeOf(req *kmsg.DescribeGroupsRequest) group.Describe {
-	return group.Describe{Groups: deduplicate(req.Groups, itself)}
+func (*Codec) decodeDescribeGroups(r *Request, req *kmsg.DescribeGroupsRequest) {
+	r.Body, r.operations = group.Describe{Groups: deduplicate(req.Groups, itself)}, req.IncludeAuthorizedOperations
 }
 
-func consumerDescribeOf(req *kmsg.ConsumerGroupDescribeRequest) group.Describe {
-	return group.Describe{Groups: deduplicate(req.Groups, itself), Consumer: true}
+func (*Codec) decodeConsumerDescribe(r *Request, req *kmsg.ConsumerGroupDescribeRequest) {
+	r.Body, r.operations = group.Describe{Groups: deduplicate(req.Groups, itself), Consumer: true}, req.IncludeAuthorizedOperations
 }
 
 func (*Codec) decodeDeleteGroups(r *Request, req *kmsg.DeleteGroupsRequest) {
@@ -85,9 +85,9 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 		return responseFrame(r.Header, out)
 	case group.Described:
 		if r.Key == ConsumerGroupDescribe {
-			return responseFrame(r.Header, c.consumerDescribeResponse(resp))
+			return responseFrame(r.Header, c.consumerDescribeResponse(r, resp))
 		}
-		return responseFrame(r.Header, describeGroupsResponse(r.Version, resp))
+		return responseFrame(r.Header, describeGroupsResponse(r, resp))
 	case group.Deleted:
 		if r.Key == OffsetDelete {
 			return responseFrame(r.Header, offsetDeleteResponse(r, resp.Errors[0]))
@@ -107,7 +107,7 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 // Earlier versions report the state Dead.
 const unknownGroupSince = 6
 
-func describeGroupsResponse(version int16, d group.Described) kmsg.Response {
+func describeGroupsResponse(r *Request, d group.Described) kmsg.Response {
 	out := kmsg.NewPtrDescribeGroupsResponse()
 	for _, g := range d.Groups {
 		each := kmsg.NewDescribeGroupsResponseGroup()
@@ -117,9 +117,10 @@ func describeGroupsResponse(version int16, d group.Described) kmsg.Response {
 		each.State = g.State
 		each.ProtocolType = g.ProtocolType
 		each.Protocol = g.Protocol
-		if g.Error == group.GroupIDNotFound && version < unknownGroupSince {
+		if g.Error == group.GroupIDNotFound && r.Version < unknownGroupSince {
 			each.ErrorCode = 0
 		}
+		each.AuthorizedOperations = onGroup.authorized(r.Sender, r.operations && each.ErrorCode == 0)
 		for _, m := range g.Members {
 			each.Members = append(each.Members, kmsg.DescribeGroupsResponseGroupMember{
 				MemberID: m.Member, InstanceID: message(m.Instance), ClientID: m.Client.ID, ClientHost: m.Client.Host,
@@ -131,7 +132,7 @@ func describeGroupsResponse(version int16, d group.Described) kmsg.Response {
 	return out
 }
 
-func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
+func (c *Codec) consumerDescribeResponse(r *Request, d group.Described) kmsg.Response {
 	out := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, g := range d.Groups {
 		each := kmsg.NewConsumerGroupDescribeResponseGroup()
@@ -142,6 +143,7 @@ func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
 		each.Epoch = g.Epoch
 		each.AssignmentEpoch = g.Epoch
 		each.AssignorName = "uniform"
+		each.AuthorizedOperations = onGroup.authorized(r.Sender, r.operations && g.Error == raft.NoError)
 		for _, m := range g.Members {
 			member := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 			member.MemberID = m.Member

@@ -44,7 +44,7 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	flexible, byID := r.Version >= 9, r.Version >= 13
 	in := reader{src: body}
 	req := &ProduceRequest{}
-	req.Transactional = in.bytes(flexible) != nil
+	req.Transactional = len(in.bytes(flexible)) > 0
 	req.Acks = in.int16()
 	req.Timeout = time.Duration(in.int32()) * time.Millisecond
 

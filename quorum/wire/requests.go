@@ -86,7 +86,7 @@ func init() {
 		{Heartbeat, Range{0, 4}, Readers, converted(heartbeatOf)},
 		{LeaveGroup, Range{0, 5}, Readers, converted(leaveOf)},
 		{SyncGroup, Range{0, 5}, Readers, converted(syncOf)},
-		{DescribeGroups, Range{0, 6}, Readers, converted(describeOf)},
+		{DescribeGroups, Range{0, 6}, Readers, parsed((*Codec).decodeDescribeGroups)},
 		{ListGroups, Range{0, 5}, Readers, converted(listOf)},
 		{ApiVersions, Range{0, 4}, Anyone, whole((*Codec).decodeApiVersions)},
 		{CreateTopics, Range{2, 7}, Anyone, unsupported},
@@ -107,7 +107,7 @@ func init() {
 		{UpdateFeatures, Range{0, 2}, Anyone, unsupported},
 		{DescribeCluster, Range{0, 2}, Readers, whole((*Codec).decodeDescribeCluster)},
 		{ConsumerGroupHeartbeat, Range{0, 1}, Readers, parsed((*Codec).decodeConsumerHeartbeat)},
-		{ConsumerGroupDescribe, Range{0, 1}, Readers, converted(consumerDescribeOf)},
+		{ConsumerGroupDescribe, Range{0, 1}, Readers, parsed((*Codec).decodeConsumerDescribe)},
 		{AddRaftVoter, Range{0, 1}, Anyone, unsupported},
 		{RemoveRaftVoter, Range{0, 0}, Anyone, unsupported},
 	}

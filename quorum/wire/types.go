@@ -111,7 +111,14 @@ type Request struct {
 	// for another topic, and the connection must be closed.
 	Answer Frame
 
+	// Sender is the kind of the authenticated caller, or 0 if access is not restricted. The server sets it. It selects the
+	// authorized operations that a response reports.
+	Sender Senders
+
 	echo any // the parts of the request that the response repeats
+	// operations is set if the request asks for the authorized operations on its topics or groups, and clusterOperations for
+	// those on the cluster.
+	operations, clusterOperations bool
 }
 
 // FetchTag is this project's tagged field (4096) in a replica's Fetch request. It carries the sender's

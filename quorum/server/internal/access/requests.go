@@ -170,6 +170,7 @@ func (ctl *Control) authorize(a *files, at identity.Listener, c *transport.Conn,
 		from.counted = ctl.Wall()
 		a.plain.add(c.Remote.String(), from.counted)
 	}
+	r.Sender = from.caller.Sender()
 	if at == identity.Client || from.caller == identity.ByAdmin {
 		// Ignore the introduction, so that a client or an admin cannot pose as a member.
 		r.From = nil
