@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,8 +17,12 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -27,7 +32,8 @@ func newDev(env *Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a whole quorum on loopback in this process",
-		Long: `Run voters and observers on loopback in this process, and print how to connect to them. Ctrl-C stops them.
+		Long: `Run voters and observers on loopback in this process. Once they have a leader, print how to connect to them.
+Ctrl-C stops them.
 
 With --tls the connections are encrypted, and the printed commands use the credentials of a generated user.
 
@@ -98,16 +104,52 @@ func runDev(ctx context.Context, env *Env, o devOptions) (err error) {
 			return err
 		}
 	}
-	if err := q.printUsage(kept, *o.form); err != nil {
-		return err
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	ended := make(chan error, 1)
+	go func() {
+		defer stop()
+		ended <- q.run(ctx, o.level)
+	}()
+	// Scripts connect as soon as they have read the addresses, and some Kafka clients fail if no leader is known.
+	if q.awaitLeader(ctx) {
+		if err = q.printUsage(kept, *o.form); err != nil {
+			stop()
+		}
 	}
-	if err := q.run(ctx, o.level); err != nil {
+	if err := errors.Join(err, <-ended); err != nil {
 		return err
 	}
 	if kept && *o.form == program.AsTable {
 		fmt.Fprintf(env.Stdout, "\nstopped; the data is in %s\n", dir)
 	}
 	return nil
+}
+
+// followerGrace is how long quorum dev waits for the other members once it has a leader. In a kept directory, one of
+// them may be unable to follow.
+const followerGrace = 3 * time.Second
+
+// awaitLeader waits until there is a leader and the other members follow it. It returns false if ctx ends first.
+func (q *devQuorum) awaitLeader(ctx context.Context) bool {
+	progress := q.env.ProgressLine()
+	defer progress.End()
+	c, health := client.Client{Dial: q.env.Dial}, q.addresses(config.Health)
+	leads := func(m *status.Member) bool { return m != nil && m.Role == raft.Leader.String() && m.Ready }
+	unready := func(m *status.Member) bool { return m == nil || !m.Ready }
+	var elected time.Time
+	for ctx.Err() == nil {
+		members := c.Look(ctx, health)
+		if slices.ContainsFunc(members, leads) {
+			elected = cmp.Or(elected, time.Now())
+			if !slices.ContainsFunc(members, unready) || time.Since(elected) > followerGrace {
+				return true
+			}
+		}
+		progress.Show("waiting for a leader; the status page is http://%s/", health[0])
+		sleep.For(ctx, 20*time.Millisecond)
+	}
+	return false
 }
 
 // printUsage prints how to connect to the quorum.

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/load"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -241,8 +242,43 @@ func TestDevRefusesADirectoryInUse(t *testing.T) {
 	c.stop(t)
 }
 
-// A script connects as soon as it has read the addresses.
-func TestDevListensBeforeItPrintsAddresses(t *testing.T) {
+// A script writes as soon as it has read the addresses, and kafka-go fails if a member names no leader.
+func TestDevPrintsItsAddressesOnceEveryMemberKnowsTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for _, run := range []string{"first", "second"} {
+			c := start(t, "dev", "-o", "json", "--dir", dir)
+			asker := client.Client{Dial: memnet.For(t).Dial}
+			for i, m := range asker.Look(t.Context(), c.addresses(t).Health) {
+				if m == nil || m.Leader == nil {
+					t.Errorf("%s run: member %d knows no leader", run, i)
+				}
+			}
+			c.stop(t)
+		}
+	})
+}
+
+func TestDevWithoutAMajorityPrintsNoAddressesAndSaysWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
+		c.addresses(t)
+		c.stop(t)
+		hide(t, dir, "1")
+		hide(t, dir, "2")
+
+		c = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0", "--voters", "1", "--log-level", "error")
+		time.Sleep(11 * time.Second)
+		c.cancel()
+		out, _ := io.ReadAll(c.out)
+		if code := <-c.done; code != 0 || len(out) > 0 || !strings.Contains(c.stderr.String(), "waiting for a leader; the status page is http://") {
+			t.Errorf("exit code %d, output %q, standard error %q", code, out, c.stderr)
+		}
+	})
+}
+
+func TestDevHoldsItsPortsUntilTheMembersStart(t *testing.T) {
 	dir := t.TempDir()
 	for _, run := range []string{"first", "second"} {
 		q, err := openDevQuorum(t.Context(), &Env{FS: vfs.OS, LookupEnv: os.LookupEnv, Listen: testport.Listen}, dir, devOptions{voters: 1, observers: 1})

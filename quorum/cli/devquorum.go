@@ -34,8 +34,8 @@ type devQuorum struct {
 	dir     string
 	topic   string
 	members []*devMember
-	// held are the members' listeners, by address. They are bound before the addresses are printed, so a
-	// script that reads the addresses can connect at once.
+	// held are the members' listeners, by address. They stay bound from the choice of their ports until
+	// the members start, so that no other process takes a port.
 	held   map[string]net.Listener
 	access string // directory of the access files; empty without TLS
 }
