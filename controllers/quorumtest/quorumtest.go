@@ -8,13 +8,16 @@
 //	}
 //	cluster.AwaitReady(t, orders)
 //
+// An application under test connects through [Cluster.Dial]. [Cluster.KillLeader] and [Cluster.RollingUpdate] then show whether
+// it survives a failover and an upgrade.
+//
 // It needs the programs kube-apiserver and etcd in the directory that KUBEBUILDER_ASSETS names. Others may rely on this
 // package.
 package quorumtest
 
 import (
 	"context"
-	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,83 +28,62 @@ import (
 	"github.com/go-logr/logr"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/apimachinery/pkg/runtime"
-	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	"sigs.k8s.io/controller-runtime/pkg/envtest"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/controllers"
 	"github.com/kraft-operator/kraft-operator/controllers/podrunner"
+	"github.com/kraft-operator/kraft-operator/internal/testing/embedded"
 )
 
 // Cluster is a running API server, with an operator, and a node that runs the Pods of quorums.
 type Cluster struct {
 	Config *rest.Config // has administrator permissions
 	Client client.Client
-	Node   *podrunner.Runner // its Dial reaches Pods and Services by name
+	Node   *podrunner.Runner // only its Dial is stable
 }
 
-// Start starts a cluster that stops when the test ends.
+// Start starts a cluster that stops when the test ends. It skips the test if KUBEBUILDER_ASSETS is not set.
 func Start(t testing.TB) *Cluster {
 	t.Helper()
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
 		t.Skip("KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd")
 	}
-	if !testing.Verbose() {
-		ctrl.SetLogger(logr.Discard())
-	}
-	scheme := runtime.NewScheme()
-	must(t, errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)))
-	server := &envtest.Environment{
-		CRDDirectoryPaths: []string{definitions(t)}, ErrorIfCRDPathMissing: true,
-		ControlPlaneStartTimeout: 3 * time.Minute, // the machine may be busy
-	}
-	admin, err := server.Start()
+	ctrl.SetLogger(logr.Discard()) // it has no effect if the test has set a logger, and prevents a warning if not
+	c, err := embedded.Start(t.Context(), embedded.Options{CRDs: definitions(t), Dir: t.TempDir()})
 	must(t, err)
-	t.Cleanup(func() { must(t, server.Stop()) })
-	admin.QPS = -1
-	c := &Cluster{Config: admin}
-	c.Client, err = client.New(admin, client.Options{Scheme: scheme})
-	must(t, err)
-	c.Node, err = podrunner.New(podrunner.Options{Config: admin, Dir: t.TempDir()})
-	must(t, err)
-	mgr, err := ctrl.NewManager(admin, ctrl.Options{
-		Scheme: scheme, Cache: controllers.CacheOptions(nil), Metrics: metricsserver.Options{BindAddress: "0"},
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	})
-	must(t, err)
-	must(t, (&controllers.MetadataQuorumReconciler{
-		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
-		Admin: controllers.NewAdmin(nil), DefaultImage: "quorum.test/quorum:test", MaxPoll: 200 * time.Millisecond,
-	}).SetupWithManager(mgr))
-	for _, start := range []func(context.Context) error{c.Node.Start, mgr.Start} {
-		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-		done := make(chan error, 1)
-		go func() { done <- start(ctx) }()
-		t.Cleanup(func() { // the operator stops before the node, and both before the API server
-			cancel()
-			must(t, <-done)
-		})
-	}
-	return c
+	t.Cleanup(func() { must(t, c.Stop()) })
+	return &Cluster{Config: c.Config, Client: c.Client, Node: c.Node}
+}
+
+// Dial connects as a Pod in the cluster would. It resolves the names of Services and Pods, such as
+// orders-bootstrap.default.svc. Pass it to the client under test as its dialer.
+func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return embedded.Dial(ctx, c.Node, network, address)
 }
 
 // AwaitReady waits until a quorum is ready with its newest spec, and reads it into mq.
 func (c *Cluster) AwaitReady(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
+	c.await(t, mq, "is not ready", 2*time.Minute, func() bool { return ready(mq) })
+}
+
+func ready(mq *v1alpha1.MetadataQuorum) bool {
+	return mq.Status.ObservedGeneration == mq.Generation && meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionReady)
+}
+
+// await reads the quorum into mq until done returns true. At the timeout it fails the test with the problem.
+func (c *Cluster) await(t testing.TB, mq *v1alpha1.MetadataQuorum, problem string, timeout time.Duration, done func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(timeout)
 	for {
 		must(t, c.Client.Get(t.Context(), client.ObjectKeyFromObject(mq), mq))
-		if mq.Status.ObservedGeneration == mq.Generation && meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionReady) {
+		if done() {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s is not ready after two minutes: %+v", mq.Name, mq.Status.Conditions)
+			t.Fatalf("%s %s after %s: %+v", mq.Name, problem, timeout, mq.Status.Conditions)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -1,9 +1,13 @@
 package quorumtest_test
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
@@ -11,22 +15,106 @@ import (
 )
 
 // docs/go.md shows this test.
-func TestOrdersAreAppended(t *testing.T) {
+func TestOrdersSurviveAFailoverAndAnUpdate(t *testing.T) {
 	cluster := quorumtest.Start(t)
 	orders := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders"}}
-	orders.Spec.Voters = &v1alpha1.VotersSpec{Replicas: new(int32(1))}
+	orders.Spec.Rollout = &v1alpha1.RolloutSpec{MinReadySeconds: new(int32(0))}
 	if err := cluster.Client.Create(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
 	cluster.AwaitReady(t, orders)
 
-	c := client.Client{Dial: cluster.Node.Dial}
-	log, err := c.OpenLog([]string{"orders-bootstrap.default.svc:9092"}, client.FromEarliest)
-	if err != nil {
-		t.Fatal(err)
+	c := client.Client{Dial: cluster.Dial, Bootstrap: []string{"orders-bootstrap.default.svc:9092"}}
+	open := func() *client.Table {
+		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{Prefix: "orders/"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(table.Close)
+		return table
 	}
-	defer log.Close()
-	if _, err := log.Append(t.Context(), []byte("order-1"), []byte("paid")); err != nil {
-		t.Fatal(err)
+
+	// The application writes one order after another, until stop is closed.
+	application, stop, result := open(), make(chan struct{}), make(chan error, 1)
+	written := 0
+	go func() {
+		for {
+			if _, err := application.Put(t.Context(), fmt.Sprint("orders/", written), []byte("paid")); err != nil {
+				result <- err
+				return
+			}
+			written++
+			select {
+			case <-stop:
+				result <- nil
+				return
+			case <-time.After(10 * time.Millisecond):
+			}
+		}
+	}()
+
+	cluster.KillLeader(t, orders)
+	cluster.RollingUpdate(t, orders)
+
+	close(stop)
+	if err := <-result; err != nil {
+		t.Fatalf("order %d failed: %v", written, err)
+	}
+	stored := open()
+	for n := range written {
+		if _, found := stored.Get(fmt.Sprint("orders/", n)); !found {
+			t.Errorf("order %d of %d was acknowledged, but is lost", n, written)
+		}
+	}
+}
+
+func TestDisruptionsDoWhatTheySay(t *testing.T) {
+	cluster := quorumtest.Start(t)
+	for _, voters := range []int32{1, 3} {
+		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
+			t.Parallel()
+			mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprint("of-", voters)}}
+			mq.Spec.Voters = &v1alpha1.VotersSpec{Replicas: &voters}
+			mq.Spec.Rollout = &v1alpha1.RolloutSpec{MinReadySeconds: new(int32(0))}
+			if err := cluster.Client.Create(t.Context(), mq); err != nil {
+				t.Fatal(err)
+			}
+			cluster.AwaitReady(t, mq)
+			pod := func(id int32) (p corev1.Pod) {
+				if err := cluster.Client.Get(t.Context(), types.NamespacedName{Namespace: "default", Name: fmt.Sprint(mq.Name, "-", id)}, &p); err != nil {
+					t.Fatal(err)
+				}
+				return p
+			}
+
+			first := *mq.Status.Leader
+			cluster.KillLeader(t, mq)
+			second := *mq.Status.Leader
+			if second.Epoch <= first.Epoch || (voters > 1 && second.NodeID == first.NodeID) {
+				t.Errorf("the leader was %+v, and after KillLeader is %+v", first, second)
+			}
+			if restarts := pod(first.NodeID).Status.ContainerStatuses[0].RestartCount; restarts == 0 {
+				t.Error("the killed member was not restarted")
+			}
+
+			before := map[types.UID]bool{}
+			for id := range voters {
+				before[pod(id).UID] = true
+			}
+			cluster.RollingUpdate(t, mq)
+			for id := range voters {
+				if before[pod(id).UID] {
+					t.Errorf("RollingUpdate did not replace voter %d", id)
+				}
+			}
+			if third := *mq.Status.Leader; third.Epoch <= second.Epoch {
+				t.Errorf("the leader was %+v, and after RollingUpdate is %+v", second, third)
+			}
+			conn, err := cluster.Node.Dial(t.Context(), "tcp", mq.Name+"-0."+mq.Name+"-peers.default.svc:9092") // the dialer of earlier releases
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.Close()
+		})
 	}
 }

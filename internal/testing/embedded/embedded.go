@@ -1,0 +1,123 @@
+// Package embedded runs the operator without containers or root. It starts a real API server and etcd from the directory
+// KUBEBUILDER_ASSETS, and runs the operator and a simulated node in this process. quorumtest and the demo use it.
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/runtime"
+	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/config"
+	"sigs.k8s.io/controller-runtime/pkg/envtest"
+	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
+	"github.com/kraft-operator/kraft-operator/controllers/podrunner"
+)
+
+// Options configure a cluster.
+type Options struct {
+	CRDs string // the directory with the CRDs
+	Dir  string // holds the volumes and the Pods' logs
+}
+
+// Cluster is a running API server, with the operator and a node.
+type Cluster struct {
+	Config     *rest.Config // has administrator permissions
+	KubeConfig []byte       // the same, as a file for kubectl
+	Client     client.Client
+	Node       *podrunner.Runner
+
+	stops []func() error // in the order of the starts
+}
+
+// Start starts a cluster. It runs until Stop, even if ctx ends.
+func Start(ctx context.Context, o Options) (*Cluster, error) {
+	c := &Cluster{}
+	if err := c.start(context.WithoutCancel(ctx), o); err != nil {
+		return nil, errors.Join(err, c.Stop())
+	}
+	return c, nil
+}
+
+// Stop stops the operator, then the node, and then the API server.
+func (c *Cluster) Stop() error {
+	var errs []error
+	for _, stop := range slices.Backward(c.stops) {
+		errs = append(errs, stop())
+	}
+	return errors.Join(errs...)
+}
+
+// Dial connects through the node as a client inside the cluster would. A name that does not resolve is reported as a failed
+// connection: franz-go gives up on a DNS error, but here the name belongs to a Pod that is about to be recreated.
+func Dial(ctx context.Context, node *podrunner.Runner, network, address string) (net.Conn, error) {
+	conn, err := node.Dial(ctx, network, address)
+	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New(err.Error())}
+	}
+	return conn, err
+}
+
+func (c *Cluster) start(ctx context.Context, o Options) (err error) {
+	scheme := runtime.NewScheme()
+	if err := errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
+		return err
+	}
+	server := &envtest.Environment{
+		CRDDirectoryPaths: []string{o.CRDs}, ErrorIfCRDPathMissing: true,
+		UseExistingCluster:       new(false),      // whatever USE_EXISTING_CLUSTER says: the node would take over a real cluster's Pods
+		ControlPlaneStartTimeout: 3 * time.Minute, // the machine may be busy
+	}
+	c.Config, err = server.Start()
+	if server.Config != nil { // the programs run, even if the CRDs could not be installed
+		c.stops = append(c.stops, server.Stop)
+	}
+	if err != nil {
+		return fmt.Errorf("start the API server: %w", err)
+	}
+	c.Config.QPS = -1
+	c.KubeConfig = server.KubeConfig
+	if c.Client, err = client.New(c.Config, client.Options{Scheme: scheme}); err != nil {
+		return err
+	}
+	if c.Node, err = podrunner.New(podrunner.Options{Config: c.Config, Dir: o.Dir}); err != nil {
+		return fmt.Errorf("create the simulated node: %w", err)
+	}
+	c.runUntilStop(ctx, c.Node.Start)
+	mgr, err := ctrl.NewManager(c.Config, ctrl.Options{
+		Scheme: scheme, Cache: controllers.CacheOptions(nil), Metrics: metricsserver.Options{BindAddress: "0"},
+		Controller: config.Controller{SkipNameValidation: new(true)},
+	})
+	if err != nil {
+		return fmt.Errorf("create the operator's manager: %w", err)
+	}
+	operator := &controllers.MetadataQuorumReconciler{
+		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
+		Admin: controllers.NewAdmin(nil), DefaultImage: "quorum.test/quorum:test", MaxPoll: 200 * time.Millisecond,
+	}
+	if err := operator.SetupWithManager(mgr); err != nil {
+		return fmt.Errorf("set up the operator: %w", err)
+	}
+	c.runUntilStop(ctx, mgr.Start)
+	return nil
+}
+
+func (c *Cluster) runUntilStop(ctx context.Context, run func(context.Context) error) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan error, 1)
+	go func() { done <- run(ctx) }()
+	c.stops = append(c.stops, func() error {
+		cancel()
+		return <-done
+	})
+}
