@@ -25,7 +25,7 @@ func newMachine(t *testing.T) *machine {
 	t.Helper()
 	m := &machine{t: t, folder: t.TempDir()}
 	m.path = m.make("tools")
-	for _, tool := range []string{"bash", "basename", "cat", "cksum", "dirname", "grep", "ln", "mkdir", "mv", "rm", "sed", "sleep", "tail", "wc"} {
+	for _, tool := range []string{"bash", "basename", "cat", "chmod", "cksum", "dirname", "grep", "ln", "mkdir", "mv", "rm", "sed", "sleep", "tail", "wc"} {
 		program, err := exec.LookPath(tool)
 		if err != nil {
 			t.Fatal(err)
@@ -77,16 +77,8 @@ for argument; do case $argument in kubernetes-server=*) version=${argument#*=} ;
 for name in `+strings.Join(all, " ")+`; do
 	echo "#!`+m.path+`/bash
 	echo Kubernetes v$version.9" >"$2/bin/$name"
-	`+m.chmod()+` 755 "$2/bin/$name"
+	chmod 755 "$2/bin/$name"
 done`)
-}
-
-func (m *machine) chmod() string {
-	path, err := exec.LookPath("chmod")
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return path
 }
 
 // programs runs the script, and returns the directory that it found and its messages.
