@@ -15,6 +15,8 @@ import (
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/yaml"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 const (
@@ -281,15 +283,10 @@ func program(t *testing.T, name string) string {
 	find := exec.CommandContext(t.Context(), "../hack/tools/program", name)
 	find.Stderr = &why
 	path, err := find.Output()
-	switch {
-	case err == nil:
-		return strings.TrimSpace(string(path))
-	case os.Getenv("CI") != "":
-		t.Fatalf("CI needs %s: %v: %s", name, err, why.String())
-	default:
-		t.Skipf("skipped without %s: %s", name, why.String())
+	if err != nil {
+		need.Missing(t, "there is no %s: %v: %s", name, err, &why)
 	}
-	return ""
+	return strings.TrimSpace(string(path))
 }
 
 func split(t *testing.T, text string) objects {

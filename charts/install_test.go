@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestInstallations follows the procedures of docs/install.md against a real API server, which checks
@@ -17,7 +19,7 @@ import (
 func TestInstallations(t *testing.T) {
 	assets := os.Getenv("KUBEBUILDER_ASSETS")
 	if assets == "" {
-		t.Skip("KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd (`make test` sets it)")
+		need.Missing(t, "KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd (`make test` sets it)")
 	}
 	server := &envtest.Environment{ControlPlaneStartTimeout: 3 * time.Minute} // the machine may be busy
 	if _, err := server.Start(); err != nil {

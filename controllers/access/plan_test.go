@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
@@ -118,9 +119,7 @@ func TestRotationUnderLoad(t *testing.T) {
 		}
 	}
 	t.Run("OpenSSL follows the chain, too", func(t *testing.T) {
-		if _, err := exec.LookPath("openssl"); err != nil {
-			t.Skip(err)
-		}
+		need.Program(t, "openssl")
 		ca, member := filepath.Join(t.TempDir(), "ca"), filepath.Join(t.TempDir(), "member")
 		for name, text := range map[string][]byte{ca: w.clientCA, member: w.Secrets["q-member-0"].Data[identity.MemberFile]} {
 			if err := os.WriteFile(name, text, 0o600); err != nil {

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -19,7 +20,7 @@ import (
 var _ = It("A HorizontalPodAutoscaler takes over the observers once there is one", long, func(ctx SpecContext) {
 	program := filepath.Join(os.Getenv("KUBEBUILDER_ASSETS"), "kube-controller-manager")
 	if _, err := os.Stat(program); err != nil {
-		Skip("KUBEBUILDER_ASSETS has no kube-controller-manager")
+		need.Missing(GinkgoT(), "KUBEBUILDER_ASSETS has no kube-controller-manager")
 	}
 	kubeConfig := filepath.Join(GinkgoT().TempDir(), "kubeconfig")
 	Expect(os.WriteFile(kubeConfig, adminKubeConfig, 0o600)).To(Succeed())

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -22,10 +23,9 @@ import (
 var _ = Describe("Helm's --wait and Argo CD's health check", func() {
 	It("wait for a quorum, and for a paused one only if it has pending changes", long, func(ctx SpecContext) {
 		program, err := exec.CommandContext(ctx, "../../hack/tools/program", "helm").Output()
-		if err != nil && os.Getenv("CI") == "" {
-			Skip("there is no helm")
+		if err != nil {
+			need.Missing(GinkgoT(), "there is no helm: %v", err)
 		}
-		Expect(err).NotTo(HaveOccurred())
 		ns, dir := newNamespace(ctx), GinkgoT().TempDir()
 		Expect(os.CopyFS(dir, fstest.MapFS{
 			"kubeconfig":             {Data: adminKubeConfig},

@@ -17,6 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -30,7 +31,7 @@ func startScheduler() {
 	GinkgoHelper()
 	binary := filepath.Join(os.Getenv("KUBEBUILDER_ASSETS"), "kube-scheduler")
 	if _, err := os.Stat(binary); err != nil {
-		Skip("KUBEBUILDER_ASSETS has no kube-scheduler (that of hack/localkube/build has)")
+		need.Missing(GinkgoT(), "KUBEBUILDER_ASSETS has no kube-scheduler (that of hack/localkube/build has)")
 	}
 	dir := GinkgoT().TempDir()
 	kubeConfig := filepath.Join(dir, "kubeconfig")

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -96,7 +97,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 	dir := GinkgoT().TempDir()
 	archive, program, kubeConfig := filepath.Join(dir, "source.tar"), filepath.Join(dir, "manager"), filepath.Join(dir, "kubeconfig")
 	if out, err := exec.CommandContext(ctx, "git", "-C", "../..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
-		Skip("the history has no commit " + commit + ": " + string(out))
+		need.Missing(GinkgoT(), "the history has no commit %s: %s", commit, out)
 	}
 	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-ldflags=-s -w", "-o", program, "."}} {
 		step := exec.CommandContext(ctx, words[0], words[1:]...)

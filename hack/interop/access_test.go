@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // secureVoter is a single voter with TLS. This version's `quorum certificate` makes its files.
@@ -41,7 +43,7 @@ func released(t *testing.T, commit string) program {
 	dir := t.TempDir()
 	git := program{"git", "-C", "../.."}
 	if _, stderr, err := git.run(t, "cat-file", "-e", commit); err != nil {
-		t.Skipf("this clone lacks commit %s: %s", commit, stderr)
+		need.Missing(t, "this clone lacks commit %s: %s", commit, stderr)
 	}
 	git.output(t, "archive", "--output", filepath.Join(dir, "source.tar"), commit, "go.mod", "go.sum", "quorum")
 	program{"tar"}.output(t, "-xf", filepath.Join(dir, "source.tar"), "-C", dir)
@@ -67,7 +69,7 @@ func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if os.Getenv(test.needs) == "" {
-				t.Skip("make interop installs this client")
+				need.Missing(t, "make interop installs this client")
 			}
 			v := startSecureVoter(t, quorum(), "--user team --role append --write-prefix team,a/")
 			got := test.program.output(t, filepath.Join(v.access, "user-team", test.properties), v.client())

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestExamplesReadEveryKeyThroughACompaction pauses each program in docs/examples after its first Fetch. Meanwhile a key
@@ -32,7 +34,7 @@ func TestExamplesReadEveryKeyThroughACompaction(t *testing.T) {
 	} {
 		t.Run(test.file, func(t *testing.T) {
 			if test.needs == "" {
-				t.Skip("the client is not here: make interop says why")
+				need.Missing(t, "the client is not here: make interop says why")
 			}
 			proxy := newPausingProxy(t, test.findsEnd)
 			server := voter(t, "advertised.listeners=CLIENT://"+proxy.Addr().String(), "metadata.log.max.snapshot.interval.ms=200")

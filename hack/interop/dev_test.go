@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // dev is a whole quorum in one process, `quorum dev`.
@@ -97,10 +98,7 @@ func TestKafkasToolsDescribeAQuorumOfOurs(t *testing.T) {
 
 func TestKcatWritesAndReads(t *testing.T) {
 	inTurn(t, asking)
-	kcat, err := exec.LookPath("kcat")
-	if err != nil {
-		t.Skip("no kcat here")
-	}
+	kcat := need.Program(t, "kcat")
 	d := startDev(t)
 	var lines []string
 	for n := range 10000 {

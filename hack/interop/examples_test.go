@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // examples returns the code blocks of a page in docs, by their language.
@@ -43,7 +45,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 	} {
 		t.Run(test.language, func(t *testing.T) {
 			if test.needs == "" {
-				t.Skip("the client is not here: make interop says why")
+				need.Missing(t, "the client is not here: make interop says why")
 			}
 			text := examples(t, "clients.md")[test.language]
 			for d, text := range map[dev]string{

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/internal/testing/runner"
 )
 
@@ -80,7 +81,7 @@ func java(classPath ...string) program {
 func kafka(t *testing.T, class string) program {
 	t.Helper()
 	if os.Getenv("KAFKA_LIB") == "" {
-		t.Skip("no Apache Kafka: make interop gathers it where there are java and mvn")
+		need.Missing(t, "no Apache Kafka: make interop gathers it where there are java and mvn")
 	}
 	return append(java(classes, "tools"), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", class)
 }

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
@@ -43,7 +44,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 		}
 	}
 	if os.Getenv("TRAEFIK") == "" {
-		t.Skip("no Traefik: make interop installs it")
+		need.Missing(t, "no Traefik: make interop installs it")
 	}
 	inTurn(t, asking)
 	c := newCluster(t, true, ours, ours, ours)
@@ -109,7 +110,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 
 func TestFlagdFollowsGit(t *testing.T) {
 	if os.Getenv("NODE_PATH") == "" {
-		t.Skip("flagd's provider is not here: make interop says why")
+		need.Missing(t, "flagd's provider is not here: make interop says why")
 	}
 	inTurn(t, asking)
 	d := startDev(t)
@@ -135,7 +136,7 @@ func TestFlagdFollowsGit(t *testing.T) {
 
 func TestKcacheRunsOnItsDefaults(t *testing.T) {
 	if os.Getenv("KAFKA_LIB") == "" {
-		t.Skip("kcache is not here: make interop says why")
+		need.Missing(t, "kcache is not here: make interop says why")
 	}
 	inTurn(t, asking)
 	d := startDev(t, "--topic", "_cache")

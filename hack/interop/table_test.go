@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestExamplesOfConditionalWrites runs two copies of each program in docs/examples at once, on a log with a tombstone. They
@@ -33,7 +35,7 @@ func TestExamplesOfConditionalWrites(t *testing.T) {
 	} {
 		t.Run(test.file, func(t *testing.T) {
 			if test.needs == "" {
-				t.Skip("the client is not here: make interop says why")
+				need.Missing(t, "the client is not here: make interop says why")
 			}
 			cli.output(t, "delete", "counter")
 			example := append(program{"env", "BOOTSTRAP=" + d.bootstrap, "USER_DIR=" + d.userFile("dev", "")}, test.run...)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
@@ -79,9 +80,7 @@ func TestRealClients(t *testing.T) {
 }
 
 func TestKcatTakesTheFileOfAUserAsItIs(t *testing.T) {
-	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "kcat")
 	inTurn(t, asking)
 	d := startDev(t, "--tls", "--voters", "1", "--observers", "0")
 	kcat := program{"kcat", "-F", d.userFile("dev", "librdkafka.properties"), "-t", "__cluster_metadata"}

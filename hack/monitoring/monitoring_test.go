@@ -31,6 +31,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -425,10 +426,8 @@ func prometheusProgram(t *testing.T) string {
 	find := exec.CommandContext(t.Context(), "../tools/program", "prometheus")
 	find.Stderr = &why
 	path, err := find.Output()
-	if err != nil && os.Getenv("CI") != "" {
-		t.Fatalf("CI needs prometheus: %v: %s", err, &why)
-	} else if err != nil {
-		t.Skipf("skipped without prometheus: %s", &why)
+	if err != nil {
+		need.Missing(t, "there is no prometheus: %v: %s", err, &why)
 	}
 	return strings.TrimSpace(string(path))
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -18,10 +19,7 @@ import (
 // TestExamplesRun runs the examples of --help, with this quorum's addresses, ids and paths. Commands that go
 // on until they are interrupted have tests of their own.
 func TestExamplesRun(t *testing.T) {
-	shell, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip(err)
-	}
+	shell := need.Program(t, "bash")
 	dir := t.TempDir()
 	c := start(t, "dev", "-o", "json", "--dir", dir)
 	a := c.addresses(t)

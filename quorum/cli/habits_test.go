@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
@@ -158,9 +159,7 @@ func TestFollowingEndsWhenItsPipeCloses(t *testing.T) {
 
 // Each export is refused, and arrives exactly after the conversion that the error gives.
 func TestExportsOfOtherProgramsNameTheirConversion(t *testing.T) {
-	if _, err := exec.LookPath("jq"); err != nil {
-		t.Skip("no jq here")
-	}
+	need.Program(t, "jq")
 	const consul = "[\n\t{\n\t\t\"key\": \"app/\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t},\n" +
 		`{"key":"app/mode","flags":0,"value":"ZmFzdA=="}]`
 	for _, export := range []string{

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 const (
@@ -33,7 +35,7 @@ func (p *process) mountOf(size int64) {
 	}
 	// Reserve no blocks for root, since the members run as root here.
 	if out, err := exec.Command("mkfs.ext4", "-q", "-m", "0", image).CombinedOutput(); err != nil {
-		p.t.Skipf("this machine cannot make an ext4 in a file: %v\n%s", err, out)
+		need.Missing(p.t, "this machine cannot make an ext4 in a file: %v\n%s", err, out)
 	}
 	p.mountVolume("-o", "loop", image)
 }
@@ -48,7 +50,7 @@ func (p *process) mountMemory(size int64) {
 func (p *process) mountVolume(args ...string) {
 	p.t.Helper()
 	if os.Getuid() != 0 {
-		p.t.Skip("only root may mount the small file systems that this test fills")
+		need.Missing(p.t, "only root may mount the small file systems that this test fills")
 	}
 	p.volume = "volume"
 	point := filepath.Join(p.dir, p.volume)
@@ -56,7 +58,7 @@ func (p *process) mountVolume(args ...string) {
 		p.t.Fatal(err)
 	}
 	if out, err := exec.Command("mount", append(args, point)...).CombinedOutput(); err != nil {
-		p.t.Skipf("this machine cannot mount %s: %v\n%s", strings.Join(args, " "), err, out)
+		need.Missing(p.t, "this machine cannot mount %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	p.t.Cleanup(func() {
 		if out, err := exec.Command("umount", "--lazy", point).CombinedOutput(); err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/load"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -52,7 +53,7 @@ func TestClientsSeeTheCompactedTopic(t *testing.T) {
 		}
 	})
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Logf("e2e: kcat is not installed: nothing is compared with what librdkafka reads (%v)", err)
+		t.Run("kcat", func(t *testing.T) { need.Missing(t, "nothing is compared with what librdkafka reads: %v", err) })
 	}
 	t.Logf("e2e: histories=%d from -history %d: puts=%d deletions=%d retries=%d kills=%d stops=%d snapshots=%d; read by franz-go %d times, by kcat %d times, %d records in all: as the model",
 		*histories, *historySeed, sum.puts.Load(), sum.deletions.Load(), sum.retries.Load(), sum.kills.Load(), sum.stops.Load(), sum.snapshots.Load(),

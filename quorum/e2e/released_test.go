@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 var released = flag.String("released", "47ad2c2", "commit of the first release, which later ones must be able to follow and to go back to")
@@ -23,8 +25,12 @@ func releasedBinary(t *testing.T) string {
 		return program
 	}
 	dir := t.TempDir()
-	if out, err := exec.Command("sh", "-c", "cd \"$(git rev-parse --show-toplevel)\" && git archive "+*released+" | tar -x -C "+dir).CombinedOutput(); err != nil {
-		t.Skipf("no commit %s here: %s", *released, out)
+	archive := filepath.Join(dir, "source.tar")
+	if out, err := exec.Command("git", "-C", "../..", "archive", "--output", archive, *released).CombinedOutput(); err != nil {
+		need.Missing(t, "no commit %s here: %s", *released, out)
+	}
+	if out, err := exec.Command("tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack %s: %v\n%s", *released, err, out)
 	}
 	build := exec.Command("go", "build", "-o", program, "./quorum")
 	build.Dir = dir

@@ -525,13 +525,20 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 	})
 	t.Run("the others are the first", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
+			const epoch = 1 // in which a voter alone begins
 			c := &cluster{t: t, mayErr: true}
 			c.form(3, 0)
-			leader := c.leader()
-			epoch := c.status(leader).Epoch
-			if epoch != 1 {
-				t.Skipf("the first election took until epoch %d, and a voter alone begins in epoch 1", epoch)
+			for c.status(c.leader()).Epoch != epoch { // the first election was split
+				for _, m := range c.members {
+					c.killMember(m)
+					c.removeAll(m.Dir)
+					m.Format(1, c.Voters)
+				}
+				for _, m := range c.members {
+					c.start(m)
+				}
 			}
+			leader := c.leader()
 			odd := c.others(leader)[0]
 			c.append(c.client(), keyed("k", "v"))
 			c.killMember(odd)

@@ -141,18 +141,23 @@ func TestDroppingCoveredDamageSurvivesAPowerFailureAtEveryWrite(t *testing.T) {
 		overwrite(t, disk, coveringSegment, readFile(t, disk, coveringSegment)+string(single(8, nil)[:30])) // a torn write
 		disk = clone(disk)
 		must(t, damage(disk))
+		writes := 0
 		open(t, vfs.WithFaults(disk, func(c vfs.Call) error {
+			if !c.Op.Writes() {
+				return nil
+			}
+			writes++
 			for _, survival := range []float64{0, 0.5, 1} {
 				what := fmt.Sprintf("%s, before %s %s, survival %v", name, c.Op, c.Path, survival)
-				if !c.Op.Writes() {
-					break
-				}
 				if d := restart(t, disk.CrashClone(rng, survival), what); d == nil || !bytes.Equal(topicOf(t, d), want) {
 					t.Fatalf("%s: records are lost", what)
 				}
 			}
 			return nil
 		}), opts).Abandon()
+		if writes < 3 {
+			t.Errorf("%s: only %d writes", name, writes)
+		}
 	}
 }
 

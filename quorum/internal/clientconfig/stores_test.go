@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"software.sslmate.com/src/go-pkcs12"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
@@ -107,7 +108,7 @@ func TestTruststoreFromOpenSSLNamesTheWayOut(t *testing.T) {
 	export.Stdin = bytes.NewReader(ca)
 	store, err := export.Output()
 	if err != nil {
-		t.Skip("openssl cannot export: ", err)
+		need.Missing(t, "openssl cannot export: %v", err)
 	}
 	read := func(truststore []byte) error {
 		files := map[string][]byte{

@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 )
 
@@ -92,10 +93,8 @@ func program(t testing.TB) string {
 	find := exec.CommandContext(t.Context(), filepath.Join(root, "hack/tools/program"), "weed") //nolint:gosec // our own script
 	find.Stderr = &why
 	path, err := find.Output()
-	if err != nil && os.Getenv("CI") != "" {
-		t.Fatalf("CI needs SeaweedFS: %v: %s", err, &why)
-	} else if err != nil {
-		t.Skipf("skipped without SeaweedFS: %s", &why)
+	if err != nil {
+		need.Missing(t, "there is no SeaweedFS: %v: %s", err, &why)
 	}
 	return strings.TrimSpace(string(path))
 }
