@@ -26,7 +26,7 @@ help: ## Show this help
 ##@ Try it
 
 .PHONY: demo
-demo: ## Start a local Kubernetes cluster and run the demo on real Pods (needs root or Docker)
+demo: ## Run the demo: on real Pods with Docker or root, else on simulated ones; CLUSTER=kind, localkube or embedded selects
 	@hack/demo/run
 
 .PHONY: demo-down

@@ -17,7 +17,7 @@ jobs:
       matrix:
         include:
         - phases: verify lint
-        - phases: test flux
+        - phases: test flux demo-embedded
         - phases: test-long test-core
         - phases: race sim sim-bugs
         - phases: interop browser
@@ -27,7 +27,6 @@ jobs:
     name: ${{ matrix.phases }}
     env:
       PHASES: ${{ matrix.phases }}
-      CLUSTER: localkube # the runner has Docker, but the demo is not tested with kind
     steps:
     - uses: actions/checkout@v4
       with:
@@ -48,7 +47,7 @@ jobs:
     - if: ${{ !matrix.root }}
       run: xargs .ci/run <<<"$PHASES"
     - if: matrix.root
-      run: xargs sudo --preserve-env env "PATH=$PATH" .ci/run <<<"$PHASES"
+      run: xargs sudo --preserve-env --set-home env "PATH=$PATH" .ci/run <<<"$PHASES"
   govulncheck:
     runs-on: ubuntu-24.04
     steps:

@@ -35,6 +35,7 @@ type options struct {
 	newImage  string
 	dns       string
 	command   string // the kubectl command to suggest after the demo
+	cleanup   string // the command that removes the cluster
 }
 
 // demo is the state of one run.
@@ -48,6 +49,8 @@ type demo struct {
 	eager   bool // the load retries sooner than the manual recommends, because a handoff is shorter than its delay
 	readers readers
 	files   sidecarPod
+
+	simulated *embeddedCluster // nil on real Pods
 
 	name      string            // of the MetadataQuorum that the sample holds
 	nodes     map[string]string // of the Pods, when the quorum was last healthy
@@ -288,6 +291,9 @@ func (d *demo) members(ctx context.Context) (map[string]*corev1.Pod, error) {
 // dialer resolves names with the cluster's DNS, as Pods do. The machine's own resolver does not know
 // them.
 func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
+	if d.simulated != nil {
+		return d.simulated.dial, nil
+	}
 	server := d.dns
 	if server == "" {
 		var service corev1.Service
@@ -328,10 +334,15 @@ func (d *demo) diagnose(ctx context.Context) {
 		{"get", "mq,pods,pvc,pdb,configmaps,controllerrevisions", "-n", d.namespace, "-o", "wide"},
 		{"describe", "mq", "-n", d.namespace},
 		{"get", "events", "-n", d.namespace, "--sort-by=.lastTimestamp"},
+	}
+	ofRealPods := [][]string{
 		{"get", "pods,events", "-n", operatorNamespace},
 		{"logs", "-n", operatorNamespace, "deployment/" + operatorDeployment, "--tail=80"},
 		{"logs", "-n", d.namespace, "-l", v1alpha1.LabelQuorum, "--tail=25", "--prefix", "--ignore-errors"},
 		{"logs", "-n", d.namespace, "-l", v1alpha1.LabelQuorum, "--tail=25", "--prefix", "--ignore-errors", "--previous"},
+	}
+	if d.simulated == nil {
+		commands = append(commands, ofRealPods...)
 	}
 	for _, args := range commands {
 		fmt.Fprintf(os.Stderr, "\n$ kubectl %s\n", quote(args))

@@ -3,6 +3,8 @@
 // leader. At the end it reads back every acknowledged record. `make demo` starts it in the cluster's
 // network, with KUBECONFIG set. It exits with 0 only if every step succeeded.
 //
+// With --embedded it needs no cluster: it starts an API server, and runs the operator and simulated Pods in its own process.
+//
 // It makes changes with kubectl and prints the commands, so that a user can repeat them. It checks the
 // results through the API.
 package main
@@ -21,7 +23,7 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, os.Args[1:], os.Stdout)
 	stop()
 	if err != nil {
@@ -58,6 +60,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.operator, "operator", "dist/demo", "the kustomization `DIRECTORY` that installs the operator")
 	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `DIRECTORY` with the MetadataQuorum")
 	flags.StringVar(&o.newImage, "new-image", "", "the target `IMAGE` of the rolling update")
+	simulated := flags.Bool("embedded", false, "start an API server from KUBEBUILDER_ASSETS, and simulate the Pods")
 	faultStory := flags.Bool("faults", false, "instead, inject faults")
 	volumeStory := flags.Bool("volumes", false, "instead, start quorums on missing, scarce and retained volumes")
 	timeFiles := flags.Bool("files", false, "instead, measure the time from a write to a file, beside a mounted ConfigMap")
@@ -69,11 +72,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.namespace, "namespace", "kraft-demo", "the `NAMESPACE` of the quorum; it is deleted first")
 	flags.StringVar(&o.dns, "dns", "", "`ADDRESS` of the cluster's DNS; by default that of the Service kube-system/kube-dns")
 	flags.StringVar(&o.command, "kubectl", "kubectl", "the kubectl `COMMAND` to print in the suggestions at the end")
+	flags.StringVar(&o.cleanup, "cleanup", "make demo-down", "the `COMMAND` that removes the cluster, for those suggestions")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if o.newImage == "" {
 		return errors.New("demo: needs --new-image")
+	}
+	if *simulated {
+		return runEmbedded(ctx, o, out)
 	}
 	steps, title := story, "demo"
 	switch {
@@ -95,17 +102,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	defer d.close()
 	d.eager = !*faultStory && !*volumeStory
 
-	for i, s := range steps {
-		d.printf("== step %d/%d: %s", i+1, len(steps), s.name)
-		begun := time.Now()
-		d.load.Mark()
-		result, err := s.do(d, ctx)
-		if err != nil {
-			d.diagnose(context.WithoutCancel(ctx))
-			return fmt.Errorf("%s FAILED in step %d/%d (%s) after %s: %w", title, i+1, len(steps), s.name, seconds(time.Since(begun)), err)
-		}
-		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.LongestGap(), d.readers.source(), result})
-		d.printf("   %s", result)
+	if err := d.perform(ctx, title, steps); err != nil {
+		return err
 	}
 	if title == "demo" && d.encrypted {
 		if err := d.startClient(ctx); err != nil {
@@ -116,6 +114,26 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	d.next()
+	return nil
+}
+
+// perform runs the steps until one fails.
+func (d *demo) perform(ctx context.Context, title string, steps []step) error {
+	for i, s := range steps {
+		d.printf("== step %d/%d: %s", i+1, len(steps), s.name)
+		begun := time.Now()
+		d.load.Mark()
+		result, err := s.do(d, ctx)
+		if err != nil {
+			if ctx.Err() != nil {
+				return fmt.Errorf("%s was interrupted in step %d/%d (%s)", title, i+1, len(steps), s.name)
+			}
+			d.diagnose(ctx)
+			return fmt.Errorf("%s FAILED in step %d/%d (%s) after %s: %w", title, i+1, len(steps), s.name, seconds(time.Since(begun)), err)
+		}
+		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.LongestGap(), d.readers.source(), result})
+		d.printf("   %s", result)
+	}
 	return nil
 }
 

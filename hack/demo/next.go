@@ -60,6 +60,6 @@ The quorum runs on. Three things to try:
 %[3]s patch mq %[2]s -n %[4]s --type=merge -p '{"spec":{"rollout":{"restartedAt":"'$(date -u +%%FT%%TZ)'"}}}'
 %[3]s get mq %[2]s -n %[4]s --watch
 
-make demo-down removes all of it.
-`, quorum, d.name, d.command, d.namespace, user, admin)
+%[7]s removes all of it.
+`, quorum, d.name, d.command, d.namespace, user, admin, d.cleanup)
 }

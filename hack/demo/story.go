@@ -44,13 +44,14 @@ func (d *demo) installFrom(ctx context.Context, kustomization string) (string, e
 	if err := d.applyOperator(ctx, kustomization); err != nil {
 		return "", err
 	}
+	return "the operator runs; namespace " + d.namespace + " enforces Pod Security restricted", d.createNamespace(ctx)
+}
+
+func (d *demo) createNamespace(ctx context.Context) error {
 	if err := d.kubectl(ctx, "create", "namespace", d.namespace); err != nil {
-		return "", err
+		return err
 	}
-	if err := d.kubectl(ctx, "label", "namespace", d.namespace, "pod-security.kubernetes.io/enforce=restricted"); err != nil {
-		return "", err
-	}
-	return "the operator runs; namespace " + d.namespace + " enforces Pod Security restricted", nil
+	return d.kubectl(ctx, "label", "namespace", d.namespace, "pod-security.kubernetes.io/enforce=restricted")
 }
 
 func (d *demo) applyOperator(ctx context.Context, kustomization string) error {
@@ -451,13 +452,8 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	process, err := processOf(pod.UID, "run")
-	if err != nil {
+	if err := d.killMember(pod); err != nil {
 		return "", err
-	}
-	d.printf("   $ kill -KILL %d   # /quorum of %s", process, pod.Name)
-	if err := syscall.Kill(process, syscall.SIGKILL); err != nil {
-		return "", fmt.Errorf("kill process %d of %s: %w", process, pod.Name, err)
 	}
 	if err := d.wait(ctx, time.Minute, func(ctx context.Context) (string, error) {
 		pods, err := d.members(ctx)
@@ -487,7 +483,30 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 	if err := d.appending(ctx); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s took over from %s, epoch %d → %d; gap %d ms", now.Name, pod.Name, epoch, epochNow, d.load.LongestGap().Milliseconds()), nil
+	result := now.Name + " took over from " + pod.Name
+	if now.Name == pod.Name {
+		result = pod.Name + " restarted and was elected again"
+	}
+	return fmt.Sprintf("%s, epoch %d → %d; gap %d ms", result, epoch, epochNow, d.load.LongestGap().Milliseconds()), nil
+}
+
+func (d *demo) killMember(pod *corev1.Pod) error {
+	if d.simulated != nil {
+		d.printf("   stop the member of %s without a shutdown, as SIGKILL would", pod.Name)
+		if !d.simulated.Node.KillProcess(client.ObjectKeyFromObject(pod)) {
+			return fmt.Errorf("no member runs in %s", pod.Name)
+		}
+		return nil
+	}
+	process, err := processOf(pod.UID, "run")
+	if err != nil {
+		return err
+	}
+	d.printf("   $ kill -KILL %d   # /quorum of %s", process, pod.Name)
+	if err := syscall.Kill(process, syscall.SIGKILL); err != nil {
+		return fmt.Errorf("kill process %d of %s: %w", process, pod.Name, err)
+	}
+	return nil
 }
 
 // recreate deletes the resource, which deletes the Pods but keeps the PVCs. It then applies the
