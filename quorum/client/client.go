@@ -22,6 +22,8 @@ import (
 type DialFunc = transport.DialFunc
 
 // Client holds the settings for connecting to a quorum. The zero value is ready to use.
+//
+// Open all Tables of a process with one Client. They then share one search for the leader, and their idle connections.
 type Client struct {
 	Dial    DialFunc      // nil: a net.Dialer
 	Timeout time.Duration // for one attempt at one member; 0: 3 s
@@ -79,17 +81,20 @@ func (c *Client) servers(bootstrap []string) []string {
 // conn is one connection to a member, for one request at a time.
 type conn struct {
 	net.Conn
-	in       *bufio.Reader
-	versions wire.Versions
-	next     int32
-	address  string
-	cluster  string        // the member's cluster id; known only on CLIENT listeners
-	topic    string        // the name of its topic; likewise
-	epoch    int32         // an epoch that is known to be in this member's log; saves a verification
-	timeout  time.Duration // for each request; 0: none
-	broken   bool          // a request ended without its response, so the connection cannot be used again
+	in        *bufio.Reader
+	versions  wire.Versions
+	next      int32
+	address   string
+	opened    time.Time     // when the handshake ended; set only in a session
+	first     topology      // what the member said then
+	cluster   string        // the member's cluster id; known only on CLIENT listeners
+	topic     string        // the name of its topic; likewise
+	epoch     int32         // an epoch that is known to be in this member's log, or -1; saves a verification
+	timeout   time.Duration // for each request; 0: none
+	roundTrip time.Duration // how long the last Metadata request took
+	broken    bool          // a request ended without its response, so the connection cannot be used again
 
-	monitored *monitoredConn // the same connection, if requests report to a monitor; otherwise nil
+	monitored *monitoredConn // the same connection, if it belongs to a session; otherwise nil
 }
 
 func newConn(nc net.Conn, address string) *conn {
@@ -236,7 +241,7 @@ func (k *conn) receive(req kmsg.Request, wait time.Duration, resp kmsg.Response)
 		return fmt.Errorf("response to %s: %w", kmsg.NameForKey(req.Key()), err)
 	}
 	if k.monitored != nil {
-		k.monitored.monitor.recordResult(k.address, resp)
+		k.monitored.recordResult(resp)
 	}
 	return nil
 }

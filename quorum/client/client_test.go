@@ -26,8 +26,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// member is a fake CONTROLLER listener whose responses the test sets.
-type member struct {
+// fakeMember is a fake CONTROLLER listener whose responses the test sets.
+type fakeMember struct {
 	address string
 	leader  atomic.Int32 // the leader that it reports
 	leads   atomic.Bool
@@ -68,9 +68,9 @@ func startServer(t *testing.T, serves wire.Serves, answer func(self wire.Node, b
 	return ln.Addr().String()
 }
 
-func startMember(t *testing.T) *member {
+func startMember(t *testing.T) *fakeMember {
 	t.Helper()
-	m := &member{}
+	m := &fakeMember{}
 	m.leader.Store(-1)
 	m.address = startServer(t, wire.Peers, func(_ wire.Node, body any) any {
 		if _, ok := body.(*wire.DescribeClusterRequest); ok {

@@ -133,3 +133,39 @@ func TestAnObserverOfAnEarlierRecoveryNeedsAnEmptyDisk(t *testing.T) {
 		})
 	}
 }
+
+// The tables have no reason to contact a voter, because their observer keeps running.
+func TestTableAtAnObserverNoticesAnotherHistory(t *testing.T) {
+	readAtObserver := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"client.read.replicas=observers"}}
+	t.Run("a repeated recovery", func(t *testing.T) {
+		withQuorum(t, readAtObserver, func(t *testing.T, q *memquorum.Quorum) {
+			table := tableAtObserver(t, q, q.Net.Dial)
+			behind, better := twoSurvivors(t, q)
+			awaitValue(q, table, "n", "20")
+			for _, attempt := range []struct {
+				survivor *memquorum.Member
+				extra    uint32
+				want     string
+			}{{behind, 500_000, "last=1 n=10"}, {better, 500_010, "last=1 n=20"}} {
+				recoverFrom(t, attempt.survivor, attempt.extra)
+				time.Sleep(20 * time.Second)
+				wantContent(t, table, "", attempt.want)
+				attempt.survivor.Kill()
+			}
+		})
+	})
+	t.Run("a restore", func(t *testing.T) {
+		withQuorum(t, readAtObserver, func(t *testing.T, q *memquorum.Quorum) {
+			write(t, openTable(t, q, q.Net.Dial, ""), "kept=1", "lost=1")
+			table := tableAtObserver(t, q, q.Net.Dial)
+			restored := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "restored", ClusterID: "other", Net: q.Net})
+			write(t, openTable(t, restored, q.Net.Dial, ""), "kept=1", "new=1")
+			for _, voter := range q.Members[:3] {
+				voter.Kill()
+			}
+			q.Net.SetName(q.Members[0].Host, restored.Members[0].IP)
+			time.Sleep(20 * time.Second)
+			wantContent(t, table, "", "kept=1 new=1")
+		})
+	})
+}

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -68,7 +67,7 @@ type Log struct {
 // FromLatest.
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	bootstrap = c.servers(bootstrap)
-	q := c.newRequester(bootstrap)
+	q := newRequester(c.newSession(bootstrap))
 	l := &Log{
 		requester: q, from: from, monitor: q.monitor, order: &appendOrder{},
 		topic: new(atomic.Pointer[string]), compacted: new(atomic.Bool), stale: new(atomic.Pointer[memberCopy]),
@@ -93,9 +92,9 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
 		kgo.Dialer(q.dialForKgo),
 	}
-	options = append(options, q.client.saslOptions()...)
 	var err error
 	if l.kafka, err = kgo.NewClient(options...); err != nil {
+		q.close()
 		return nil, err
 	}
 	return l, nil
@@ -103,7 +102,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 
 // Trouble returns the last error from a member, or the last connection failure. It explains a timeout:
 // the Kafka client retries until the context ends, and then reports only that.
-func (l *Log) Trouble() error { return l.monitor.lastError() }
+func (l *Log) Trouble() error { return l.requester.lastError() }
 
 // Special start offsets for Read.
 const (
@@ -120,25 +119,19 @@ func (l *Log) Close() {
 // Ping checks that a bootstrap server responds, so that a wrong address is reported at once instead of
 // after all retries. A server that times out is retried after the others, until the context ends.
 func (l *Log) Ping(ctx context.Context) error {
-	for {
-		err := l.kafka.Ping(ctx)
-		if err == nil {
-			return nil
-		}
-		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
-			wantsTLS := func(address string) bool { return l.requester.client.wantsTLS(ctx, address) }
-			if slices.ContainsFunc(l.monitor.failover.bootstrap, wantsTLS) {
-				return errWantsTLS
-			}
-			return errors.New("the connection was closed: use the CLIENT address of a member")
-		}
-		if !expired(ctx) && !l.monitor.anySilent() {
-			return simplify(err)
-		}
-		if !sleep.For(ctx, retryAfter) {
-			return errors.New("the time is up: use the CLIENT address of a member")
-		}
+	s := l.requester.session
+	s.forget(s.topology())
+	_, err := l.requester.leader(ctx)
+	switch {
+	// An append explains a missing role or another topic better.
+	case err == nil, errors.Is(err, errKnowsNoLeader), hasCode(err, wire.TopicAuthorization), hasCode(err, raft.UnknownTopicOrPartition):
+		return nil
+	case expired(ctx):
+		return errors.New("the time is up: use the CLIENT address of a member")
+	case errors.Is(err, errClosed):
+		return errors.New("the connection was closed: use the CLIENT address of a member")
 	}
+	return err
 }
 
 // SilenceError is the cause of a context that WithSilence has canceled.

@@ -89,7 +89,7 @@ func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source
 	}
 	l.monitor.addPending(1)
 	defer l.monitor.addPending(-1)
-	source, err = l.requester.leaderOrCopy(ctx, l.requester.client.timeout()/3, Position{}, fromLeader)
+	source, err = l.requester.leaderOrCopy(ctx, l.requester.session.client.timeout()/3, Position{}, fromLeader)
 	if source != nil {
 		end = source.end
 	}

@@ -2,11 +2,9 @@ package client
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"net"
-	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -16,27 +14,38 @@ import (
 // bytes. Its user calls requested and responded, so that it knows when a response is overdue.
 type monitoredConn struct {
 	net.Conn
-	monitor *monitor
+	session *session
 	address string
 	reading deadline
 	writing deadline
-	stall   *stallWatch
+	stall   stallWatch
 
-	firstTimeout time.Duration // timeout for the first response; 0 once that has arrived. Only the reading goroutine uses it.
+	monitor atomic.Pointer[monitor] // that of the Log or Table which uses the connection; nil while the session does
+	ahead   chan byteRead           // the result of readAhead, or nil. Only the connection's current owner uses the field.
 
 	mu          sync.Mutex // guards the fields below it: one goroutine writes, another reads
+	needsLeader bool       // an overdue response makes the session ask who leads
 	unread      int        // bytes sent since the last response, which the member may not have received yet
 	received    int        // bytes received since the last request
 	lastKey     int16      // API key of the last request
 	outstanding int        // requests without a complete response
 }
 
-func newMonitoredConn(c net.Conn, m *monitor, address string, timeout time.Duration) *monitoredConn {
+func newMonitoredConn(c net.Conn, s *session, address string) *monitoredConn {
 	return &monitoredConn{
-		Conn: c, monitor: m, address: address, firstTimeout: timeout,
+		Conn: c, session: s, address: address,
 		reading: deadline{set: c.SetReadDeadline}, writing: deadline{set: c.SetWriteDeadline},
-		stall: m.failover.watch(address, func() { _ = c.Close() }),
+		stall: stallWatch{session: s, address: address, abort: func() { _ = c.Close() }},
 	}
+}
+
+// assign sets the monitor to which the next requests report, and whether they are meant for the leader. The requests of a reader at
+// an observer are not: otherwise all readers of a busy observer would move to the leader. Their timeout detects a dead observer.
+func (c *monitoredConn) assign(m *monitor, needsLeader bool) {
+	c.monitor.Store(m)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.needsLeader = needsLeader
 }
 
 // writeAtOnce is the size of the chunks in which a request is written. Each chunk counts as progress.
@@ -75,9 +84,6 @@ func (d *deadline) extend() {
 func (c *monitoredConn) SetWriteDeadline(t time.Time) error { return c.writing.until(t, 0) }
 
 func (c *monitoredConn) SetReadDeadline(t time.Time) error {
-	if c.firstTimeout > 0 && time.Until(t) > c.firstTimeout {
-		t = time.Now().Add(c.firstTimeout)
-	}
 	c.mu.Lock()
 	unread := c.unread
 	c.mu.Unlock()
@@ -109,24 +115,14 @@ func (c *monitoredConn) responded() {
 
 // restartStallTimer stops the timer if no request is outstanding. The caller holds mu.
 func (c *monitoredConn) restartStallTimer() {
-	if c.outstanding == 0 {
-		c.stall.expect(0)
-	} else {
-		c.stall.expect(c.stallLimit(c.lastKey))
-	}
-}
-
-// stallLimit is how long a request may be without a response before the other members are asked who leads.
-func (c *monitoredConn) stallLimit(key int16) time.Duration {
 	switch {
-	case key != wire.Fetch:
-		return stallAfter
-	case c.address == c.monitor.failover.topology().leader:
-		return fetchWait + stallAfter
+	case !c.needsLeader:
+	case c.outstanding == 0:
+		c.stall.expect(0, false)
+	case c.lastKey == wire.Fetch:
+		c.stall.expect(fetchWait+stallAfter, false)
 	default:
-		// No limit for a Fetch at a member other than the leader. Otherwise all readers of a busy observer
-		// would move to the leader. The read deadline still detects a dead observer.
-		return 0
+		c.stall.expect(stallAfter, c.lastKey == wire.InitProducerID)
 	}
 }
 
@@ -140,30 +136,48 @@ func (c *monitoredConn) Write(request []byte) (written int, err error) {
 		n, err = c.Conn.Write(request[written:min(written+writeAtOnce, len(request))])
 		written += n
 		c.writing.extend()
-		if appending && n > 0 {
-			c.monitor.bytesMoved(n)
+		if m := c.monitor.Load(); m != nil && appending && n > 0 {
+			m.bytesMoved(n)
 		}
 	}
 	return written, err
 }
 
-func (c *monitoredConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if c.firstTimeout > 0 {
-		if timedOut := errors.Is(err, os.ErrDeadlineExceeded); n > 0 || timedOut {
-			c.monitor.recordResponse(c.address, !timedOut)
-		}
-		if n > 0 {
-			c.firstTimeout = 0
-		} else if errors.Is(err, io.EOF) {
-			c.monitor.unreachable(c.address,
-				fmt.Errorf("%s closed the connection before its first response: it may have stopped, or require TLS", c.address))
-		}
+func (c *monitoredConn) Read(p []byte) (n int, err error) {
+	if c.ahead != nil && len(p) > 0 {
+		got := <-c.ahead
+		c.ahead = nil
+		n, err = copy(p, got.data), got.err
+	} else {
+		n, err = c.Conn.Read(p)
 	}
 	if n > 0 {
 		c.arrived(n)
 	}
-	return n, c.monitor.retriable(c.address, err)
+	return n, err
+}
+
+type byteRead struct {
+	data []byte
+	err  error
+}
+
+// readAhead calls ended if the member closes an idle connection. It reads one byte in the background, and leaves it to the next Read.
+func (c *monitoredConn) readAhead(ended func()) {
+	if c.ahead != nil {
+		return
+	}
+	_ = c.reading.until(time.Time{}, 0) // if the connection is closed, the read fails
+	result := make(chan byteRead, 1)
+	c.ahead = result
+	go func() {
+		data := make([]byte, 1)
+		n, err := c.Conn.Read(data)
+		result <- byteRead{data: data[:n], err: err}
+		if err != nil {
+			ended()
+		}
+	}()
 }
 
 // emptyFetch is an upper bound on the size of a Fetch response without records.
@@ -178,18 +192,24 @@ func (c *monitoredConn) arrived(n int) {
 	c.received += n
 	c.restartStallTimer()
 	hasRecords := c.lastKey == wire.Fetch && c.received > emptyFetch
-	if hasRecords && c.monitor.reading.Load() > 0 {
-		c.monitor.bytesMoved(0)
+	if m := c.monitor.Load(); m != nil && hasRecords && m.reading.Load() > 0 {
+		m.bytesMoved(0)
 	}
 }
 
 // Close records an append or read without a response as a failed attempt.
 func (c *monitoredConn) Close() error {
 	c.mu.Lock()
-	if c.outstanding > 0 && (c.lastKey == wire.Produce || c.lastKey == wire.Fetch) {
-		c.monitor.attempted(false)
+	unanswered := c.outstanding > 0 && (c.lastKey == wire.Produce || c.lastKey == wire.Fetch)
+	if m := c.monitor.Load(); m != nil && unanswered {
+		m.attempted(false)
 	}
+	c.outstanding = 0
+	c.restartStallTimer()
+	c.needsLeader = false
 	c.mu.Unlock()
-	c.stall.close()
 	return c.Conn.Close()
 }
+
+// discard closes a connection that has no request. Unlike Close, it may be called with the session's mutex held.
+func (c *monitoredConn) discard() { _ = c.Conn.Close() }

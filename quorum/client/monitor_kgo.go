@@ -1,9 +1,17 @@
 package client
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
 	"sync"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -20,6 +28,31 @@ type kgoConn struct {
 	// Only the reading goroutine uses these fields.
 	response []byte // the part of the current response that has arrived
 	skip     int    // remaining bytes of a response that is not decoded
+}
+
+// dialForKgo gives franz-go a connection of the session. That is already authenticated, so franz-go's timeouts never end a handshake.
+func (q *requester) dialForKgo(ctx context.Context, _, address string) (net.Conn, error) {
+	// franz-go does not notice during a dial that an append's context has ended.
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	k, err := q.session.acquire(ctx, q.closed, address, forKgo)
+	if err != nil {
+		return nil, kgoDialError(err)
+	}
+	k.monitored.assign(q.monitor, true)
+	_ = k.SetDeadline(time.Time{}) // if the connection is closed, the first request fails
+	return newKgoConn(k.monitored), nil
+}
+
+// kgoDialError returns an error that franz-go retries, unless a retry cannot help.
+func kgoDialError(err error) error {
+	if rejected, ok := errors.AsType[*Error](err); ok {
+		return kerr.ErrorForCode(int16(rejected.Code))
+	}
+	if permanent(err) {
+		return err
+	}
+	return &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 }
 
 func newKgoConn(c *monitoredConn) *kgoConn {
@@ -50,6 +83,11 @@ func (c *kgoConn) Read(p []byte) (int, error) {
 		if c.skip == 0 && len(c.response) == 0 {
 			c.responded()
 		}
+	}
+	if errors.Is(err, io.EOF) {
+		// franz-go takes an EOF before its first response for a misconfiguration, and fails all appends. But the handshake
+		// has succeeded, so the member has stopped.
+		err = fmt.Errorf("%s closed the connection: %w", c.address, net.ErrClosed)
 	}
 	return n, err
 }
@@ -85,11 +123,15 @@ func (c *kgoConn) scan(data []byte) []byte {
 	return data
 }
 
-// decode passes a response to the monitor. franz-go reports one that is malformed.
+// decode passes a response to the session and the monitor. franz-go reports one that is malformed.
 func (c *kgoConn) decode(h wire.Header, body []byte) {
 	resp := kmsg.ResponseForKey(h.Key)
 	resp.SetVersion(h.Version)
-	if decodeResponse(body, resp) == nil {
-		c.monitor.recordResult(c.address, resp)
+	if decodeResponse(body, resp) != nil {
+		return
 	}
+	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
+		c.session.learn(c.address, metadata)
+	}
+	c.recordResult(resp)
 }

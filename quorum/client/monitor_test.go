@@ -102,7 +102,7 @@ func (s said) Read(p []byte) (int, error) { return s.Reader.Read(p) }
 func TestResponseShorterThanItsHeader(t *testing.T) {
 	for length := range byte(9) {
 		peer := said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}
-		c := newKgoConn(newMonitoredConn(peer, &monitor{}, "address", time.Second))
+		c := newKgoConn(newMonitoredConn(peer, new(Client).newSession(nil), "address"))
 		c.inFlight[7] = wire.Header{Key: wire.Produce, Version: 9}
 		if n, err := c.Read(make([]byte, 100)); n != 14 || err != nil {
 			t.Errorf("an answer of %d bytes: %d, %v", length, n, err)
@@ -174,10 +174,23 @@ func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 }
 
 func TestTroubleReportsAnImmediateDisconnect(t *testing.T) {
-	l := &monitor{}
-	l.served.Store(true)
-	_, err := newMonitoredConn(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))
-	if trouble := l.lastError(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 closed the connection") {
-		t.Errorf("read: %v; trouble: %v", err, trouble)
+	synctest.Test(t, func(t *testing.T) {
+		address := startServer(t, wire.Clients, func(wire.Node, any) any { return nil })
+		log := must(newClient(t).OpenLog([]string{address}, FromEarliest))
+		defer log.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := log.Append(ctx, []byte("k"), nil)
+		if trouble := log.Trouble(); err == nil || trouble == nil || trouble.Error() != address+": the connection was closed" {
+			t.Errorf("append: %v; trouble: %v", err, trouble)
+		}
+	})
+}
+
+// franz-go would fail all appends after an EOF.
+func TestKgoGetsARetriableErrorForADisconnect(t *testing.T) {
+	c := newKgoConn(newMonitoredConn(said{Reader: bytes.NewReader(nil)}, new(Client).newSession(nil), "q-0:9092"))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("got %v, want net.ErrClosed", err)
 	}
 }

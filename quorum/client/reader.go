@@ -30,27 +30,18 @@ const (
 	// fetchVersionNoRedirect is the newest version in which the leader cannot redirect a reader to another
 	// member (KIP-392).
 	fetchVersionNoRedirect = 10
-
-	// stayOnReplica is how long a redirected reader stays with that member. Then it returns to the leader,
-	// which may choose a better one.
-	stayOnReplica = 5 * time.Minute
-	maxRedirects  = 3
-	stayOnLeader  = 30 * time.Second
 )
 
-// reader fetches the log in order. It follows the leader's redirect to an observer, and returns to the leader when that
-// observer fails or lags.
+// reader fetches the log in order. reader_route.go chooses the member that it fetches from.
 type reader struct {
 	requester *requester
 	position  cursor
 	ofTable   bool   // the reader sends a wire.Filter to members that serve one
 	prefix    string // of that filter
 
-	conn         *conn
-	replica      string // address of the member that the reader was redirected to; empty: the leader
-	replicaSince time.Time
-	redirects    int  // consecutive redirects
-	pinned       bool // conn is that of a memberCopy; see pin
+	conn   *conn
+	pinned bool // conn is that of a memberCopy; see pin
+	route
 
 	// Other goroutines may set these.
 	wanted      atomic.Int64              // a caller waits for the reader to reach this committed offset
@@ -104,9 +95,6 @@ func (r *reader) close() {
 	}
 }
 
-// preferLeader makes the reader fetch from the leader for a while.
-func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(stayOnLeader))) }
-
 // next fetches the next batches, with retries. The result has no batches if nothing was committed
 // within fetchWait. It may also be empty right after a leader change: if the reader has reached the
 // offset in the field wanted, next only verifies the position and does not wait for records.
@@ -144,159 +132,6 @@ func (r *reader) nextOfCopy(ctx context.Context) (fetched, error) {
 	return f, err
 }
 
-func (r *reader) attempt(ctx context.Context) (fetched, error) {
-	t, err := r.requester.leader(ctx)
-	if err != nil {
-		return fetched{}, err
-	}
-	verified := r.position.cluster == t.cluster && r.position.epoch == t.epoch
-	version := int16(fetchVersion)
-	if until := r.leaderUntil.Load(); until != nil && time.Now().Before(*until) {
-		version = fetchVersionNoRedirect
-	}
-	// Return to the leader only once the wanted offset is reached, because a table may have to restart its
-	// load if the member changes.
-	mayMove := time.Since(r.replicaSince) > stayOnReplica && !r.isBehind()
-	if !verified || version == fetchVersionNoRedirect || mayMove {
-		r.replica = ""
-	}
-	wait := fetchWait
-	if !verified && !r.isBehind() {
-		wait = 0 // a caller may be waiting only for the position to be verified, not for records
-	}
-	var p fetchResponse
-	err = r.on(ctx, t, func(k *conn) (err error) {
-		if !verified {
-			if err := r.requester.verify(k, r.position, t.epoch); err != nil {
-				return err
-			}
-			r.position.cluster, r.position.epoch = t.cluster, t.epoch
-		}
-		p, err = r.fetch(k, version, wait)
-		return err
-	})
-	if err != nil {
-		r.failed(t, err)
-		return fetched{logStart: p.LogStartOffset}, err
-	}
-	if p.PreferredReadReplica >= 0 {
-		if err := r.redirect(ctx, t, p.PreferredReadReplica); err != nil || wait == 0 {
-			return fetched{from: r.position.offset, end: p.HighWatermark}, err
-		}
-		return r.attempt(ctx)
-	}
-	r.redirects = 0
-	f, err := r.parse(p)
-	if err == nil && r.replica != "" && r.position.offset == f.from && r.isBehind() {
-		r.preferLeader()
-	}
-	return f, err
-}
-
-// redirect moves to the member that a response names. Any member may name one, to shed load or because it is stopping.
-func (r *reader) redirect(ctx context.Context, t topology, node int32) (err error) {
-	r.redirects++
-	if r.redirects > maxRedirects {
-		r.preferLeader()
-	}
-	if t.members[node] == "" { // the node has joined since the last Metadata response
-		r.requester.monitor.failover.forget(t)
-		if t, err = r.requester.leader(ctx); err != nil {
-			return err
-		}
-	}
-	r.replica, r.replicaSince = t.members[node], time.Now()
-	if r.replica == "" {
-		return fmt.Errorf("the address of node %d is not known", node)
-	}
-	if r.replica == t.leader {
-		r.replica = ""
-	}
-	return nil
-}
-
-// on calls f with a connection to the replica, or else to the leader.
-func (r *reader) on(ctx context.Context, t topology, f func(*conn) error) (err error) {
-	address := t.leader
-	if r.replica != "" {
-		address = r.replica
-	}
-	if r.conn != nil && (r.conn.address != address || r.conn.broken) {
-		r.close()
-	}
-	if r.conn == nil {
-		if r.conn, err = r.requester.acquire(ctx, address); err != nil {
-			return err
-		}
-	}
-	if r.conn.cluster != t.cluster {
-		r.close()
-		return fmt.Errorf("%s is not a member of cluster %s", address, t.cluster)
-	}
-	return r.conn.during(ctx, func() error { return f(r.conn) })
-}
-
-// failed decides where to fetch after an error.
-func (r *reader) failed(t topology, err error) {
-	e, responded := errors.AsType[*Error](err)
-	election := responded && (e.Code == raft.FencedLeaderEpoch || e.Code == raft.UnknownLeaderEpoch || e.Code == raft.OffsetNotAvailable)
-	if r.replica != "" && !election {
-		r.preferLeader() // otherwise the leader would redirect to the failed member again
-	}
-	if r.replica == "" && hasCode(err, raft.NotLeaderOrFollower) {
-		r.leaderUntil.Store(nil) // the leader may be at its limit of readers, so let it name another member
-	}
-	r.replica = ""
-	r.requester.monitor.failover.forget(t)
-}
-
-// cursor is how far a log has been read.
-type cursor struct {
-	// The logOffset holds the next offset to read, and the cluster id and leader epoch in which the records
-	// before it were last verified (see requester.verify).
-	logOffset
-	lastEpoch int32 // the epoch of the last batch that was read; -1: nothing was read
-}
-
-// maxElections is the most elections that a Table expects between two of its requests.
-const maxElections = 100
-
-// mayBeAnotherHistory reports whether a leader's epoch is too far above an earlier one to be the result of elections. It
-// complements verify, which accepts any epoch that is older than the leader's first segment. An earlier epoch of -1 is unknown.
-func mayBeAnotherHistory(earlier, leader int32) bool {
-	return earlier >= 0 && leader-earlier > maxElections
-}
-
-// verify checks that the leader's log has all that was read up to the cursor (KIP-320). Committed records are missing only after
-// a recovery or restore. epoch is the leader's expected epoch, or -1 for any.
-func (q *requester) verify(k *conn, c cursor, epoch int32) error {
-	if c.lastEpoch < 0 {
-		return nil
-	}
-	if c.cluster != k.cluster {
-		return ErrLogChanged
-	}
-	req, resp := kmsg.NewPtrOffsetForLeaderEpochRequest(), kmsg.NewPtrOffsetForLeaderEpochResponse()
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
-		Topic:      k.topic,
-		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: epoch, LeaderEpoch: c.lastEpoch}},
-	}}
-	if err := k.request(req, 2, resp); err != nil {
-		return err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return errNoPartition
-	}
-	p := resp.Topics[0].Partitions[0]
-	if err := checkFor(readingRoles, p.ErrorCode, nil); err != nil {
-		return err
-	}
-	if p.LeaderEpoch != c.lastEpoch || p.EndOffset < c.offset {
-		return ErrLogChanged
-	}
-	return nil
-}
-
 // fetch sends one Fetch. The request carries the epoch in which the position was verified, so a member
 // rejects it after any later election.
 func (r *reader) fetch(k *conn, version int16, wait time.Duration) (fetchResponse, error) {
@@ -308,13 +143,13 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (fetchRespons
 	req.MaxWaitMillis = int32(wait.Milliseconds())
 	req.MinBytes = 1
 	req.MaxBytes = fetchMaxBytes
-	req.Rack = r.requester.client.Rack
+	req.Rack = r.requester.session.client.Rack
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: k.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	if r.pinned {
 		wire.MarkStale(&req.UnknownTags)
 	}
 	extra := wait
-	if r.replica != "" {
+	if k.address == r.replica {
 		// Time out sooner on a replica, because the leader can serve the read instead. A silent leader causes
 		// an election that ends the wait, but a silent observer does not.
 		extra -= k.timeout / 2

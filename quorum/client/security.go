@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -38,6 +37,11 @@ func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
+	return c.secure(ctx, conn, address)
+}
+
+// secure starts TLS if it is configured. It closes conn on failure.
+func (c *Client) secure(ctx context.Context, conn net.Conn, address string) (_ net.Conn, err error) {
 	security := c.security()
 	if security == nil {
 		return conn, nil
@@ -54,14 +58,6 @@ func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) 
 	}
 	safe, _, err := transport.Connect(ctx, conn, config)
 	return safe, err
-}
-
-// saslOptions returns the Kafka client's options for authentication.
-func (c *Client) saslOptions() []kgo.Opt {
-	if c.credentials().User == "" {
-		return nil
-	}
-	return []kgo.Opt{kgo.SASL(scram.Sha512(func(context.Context) (scram.Auth, error) { return c.credentials(), nil }))}
 }
 
 func (c *Client) credentials() scram.Auth {

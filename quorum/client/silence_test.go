@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -204,7 +205,7 @@ func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := must(newClient(t).OpenLog([]string{startSilent(t)}, FromEarliest))
 		defer log.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), firstResponseTimeout+silentBackoff/2)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*connectTimeout)
 		defer cancel()
 		if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "use the CLIENT address") {
 			t.Errorf("got %v", err)
@@ -215,19 +216,24 @@ func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 // While a leader is overloaded, all its clients probe the other voters.
 func TestProbesSlowDownAfterTheTimeOfAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		began := time.Now()
-		var early, late int
-		newClient(t).newRequester(nil).probe(ctx, startAcceptingLeader(t), func(topology) {
+		began, silent := time.Now(), startSilent(t)
+		leader := node(t, 1, silent)
+		var early, late atomic.Int32
+		s := newClient(t).newSession([]string{startBroker(t, func(m *wire.MetadataResponse) any {
 			switch since := time.Since(began); {
 			case since < 3*time.Second:
-				early++
+				early.Add(1)
 			case since >= 30*time.Second:
-				late++
+				late.Add(1)
 			}
-		})
-		if early < 25 || late < 25 || late > 60 {
+			m.Brokers, m.Leader = append(m.Brokers, leader), leader.ID
+			return m
+		}, nil)})
+		defer s.leave()
+		overdue := &stallWatch{session: s, address: silent}
+		overdue.expect(time.Nanosecond, false)
+		time.Sleep(time.Minute)
+		if early, late := early.Load(), late.Load(); early < 25 || late < 25 || late > 60 {
 			t.Errorf("%d probes in the first 3 s, and %d in the last 30 s; want ten a second, and then one or two", early, late)
 		}
 	})

@@ -30,7 +30,7 @@ type memberCopy struct {
 func (q *requester) leaderOrCopy(
 	ctx context.Context, limit time.Duration, notBefore Position, fromLeader func(context.Context) error,
 ) (*memberCopy, error) {
-	for ; ; limit = q.client.timeout() {
+	for ; ; limit = q.session.client.timeout() {
 		limited, cancel := q.monitor.withSilence(ctx, limit)
 		err := fromLeader(limited)
 		cancel()
@@ -69,7 +69,7 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 			results <- result{found, t.members, err}
 		}()
 	}
-	for _, address := range q.monitor.failover.candidates() {
+	for _, address := range q.session.addresses() {
 		ask(address)
 	}
 	var newest *memberCopy
@@ -86,10 +86,10 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 			newest = r.found
 			time.AfterFunc(stallAfter, cancel)
 		case r.found.end > newest.end:
-			_ = newest.conn.Close()
+			q.session.release(newest.conn)
 			newest = r.found
 		default:
-			_ = r.found.conn.Close()
+			q.session.release(r.found.conn)
 		}
 	}
 	if newest == nil {
@@ -100,10 +100,13 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 }
 
 func (q *requester) askForCopy(ctx context.Context, address string, notBefore Position) (*memberCopy, topology, error) {
-	k, t, err := q.connect(ctx, q.dialMonitored, address)
+	limited, cancel := context.WithTimeoutCause(ctx, q.session.client.timeout(), errSilent)
+	defer cancel()
+	k, err := q.acquire(limited, address, forRequest)
 	if err != nil {
-		return nil, t, err
+		return nil, topology{}, err
 	}
+	t := k.first
 	var found *memberCopy
 	err = k.during(ctx, func() (err error) {
 		found, err = describeCopy(k)
@@ -121,7 +124,7 @@ func (q *requester) askForCopy(ctx context.Context, address string, notBefore Po
 		err = withAddress(address, errSilent)
 	}
 	if err != nil {
-		_ = k.Close()
+		q.session.release(k)
 		return nil, t, err
 	}
 	return found, t, nil

@@ -97,7 +97,7 @@ type tableState struct {
 // all addresses refuse the connection. The context limits only the load.
 func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
 	t := &Table{
-		options: o, requester: c.newRequester(c.servers(bootstrap)),
+		options: o, requester: newRequester(c.sharedSession(c.servers(bootstrap))),
 		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
 	}
 	t.ends <- sharedEnd{}
@@ -109,7 +109,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	m := t.requester.monitor
 	m.addReading(1)
 	defer m.addReading(-1)
-	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !m.served.Load() && !m.anySilent() {
+	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !t.requester.session.currentTrouble().served {
 		t.requester.close()
 		return nil, fmt.Errorf("load the table: %w", err)
 	}

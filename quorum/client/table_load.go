@@ -92,7 +92,7 @@ func (l *loader) published() bool { return l.state.Load().entries != nil }
 
 // loadAllowingStale does the first load from the leader, or else from a member's copy.
 func (l *loader) loadAllowingStale(ctx context.Context) error {
-	limit := l.requester.client.timeout()
+	limit := l.requester.session.client.timeout()
 	if idle := l.options.IdleTimeout; idle > 0 {
 		limit = min(limit, idle)
 	}
@@ -199,7 +199,7 @@ func (l *loader) mayHaveMissedTombstone(got fetched) bool {
 		return l.wasInterrupted()
 	}
 	mayLackTombstone := l.working.Len() > 0 && got.scan.TombstonesFrom > max(got.from, l.asOf)
-	// A recovery removes keys without tombstones, and requester.verify cannot detect one that is older than the log.
+	// A recovery removes keys without tombstones, and verify cannot detect one that is older than the log.
 	mayBeRecovered := l.reader.position.epoch != l.currentIn && l.wasInterrupted()
 	return mayLackTombstone || mayBeRecovered
 }

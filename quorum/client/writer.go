@@ -53,11 +53,11 @@ func (q *requester) write(ctx context.Context, w *batchWrite) (logOffset, error)
 		}
 		// The conditions refer to offsets of the log that the writer has read. Verify that the leader still
 		// has that log: after a recovery or restore, the conditions could hold by chance.
-		if b := w.basis; b != nil && (b.cluster != k.cluster || b.epoch != k.epoch) {
-			if mayBeAnotherHistory(b.epoch, k.epoch) {
+		if b := w.basis; b != nil && (b.cluster != k.cluster || b.epoch != k.epoch || b.epoch != t.epoch) {
+			if mayBeAnotherHistory(b.epoch, max(k.epoch, t.epoch)) {
 				return ErrLogChanged
 			}
-			if err := q.verify(k, *b, -1); err != nil {
+			if err := verify(k, *b, -1); err != nil {
 				return err
 			}
 			k.epoch = b.epoch

@@ -65,6 +65,7 @@ type (
 		ID          raft.RequestID
 		LeaderEpoch raft.Epoch // the client's current leader epoch; negative: not given
 		Epoch       raft.Epoch
+		AnyMember   bool // a member that does not lead may respond, once it has a committed record of its epoch
 	}
 
 	// Group is a request to the consumer group coordinator. The response is the matching group.Response.

@@ -199,13 +199,28 @@ func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 
 // epochEnd returns where an epoch ended, so that a client can detect that its position was truncated.
 func (r *Replica) epochEnd(e EpochEnd) {
-	result := EpochEndResult{Header: r.header(r.checkLeader(e.LeaderEpoch)), Epoch: -1, End: raft.Unknown}
+	code := r.checkLeader(e.LeaderEpoch)
+	if code == raft.NotLeaderOrFollower && e.AnyMember {
+		code = raft.OffsetNotAvailable
+		if r.hasCommittedInEpoch() {
+			code = raft.NoError
+		}
+	}
+	result := EpochEndResult{Header: r.header(code), Epoch: -1, End: raft.Unknown}
 	if result.Error == raft.NoError {
 		if p, known := r.log.EndOffsetForEpoch(e.Epoch); known {
 			result.Epoch, result.End = p.Epoch, p.Offset
 		}
 	}
 	r.answer(e.ID, result)
+}
+
+// hasCommittedInEpoch reports whether the log has a committed record of the current epoch. All earlier epochs then end where
+// they do in the leader's log.
+func (r *Replica) hasCommittedInEpoch() bool {
+	last, known := r.log.EndOffsetForEpoch(r.epoch)
+	before, _ := r.log.EndOffsetForEpoch(r.epoch - 1)
+	return known && last.Epoch == r.epoch && r.highWatermark > before.Offset
 }
 
 // offsetByTime finds the first record at or after the requested timestamp.

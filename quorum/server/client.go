@@ -292,7 +292,7 @@ func (s *server) describeCopy() *wire.ListOffsetsResponse {
 }
 
 func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRequest) error {
-	event := replica.EpochEnd{ID: r.id, LeaderEpoch: o.CurrentEpoch, Epoch: o.Epoch}
+	event := replica.EpochEnd{ID: r.id, LeaderEpoch: o.CurrentEpoch, Epoch: o.Epoch, AnyMember: o.AnyMember}
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, event, func(done replica.EpochEndResult) {
 			r.reply(&wire.OffsetForLeaderEpochResponse{Error: done.Error, Epoch: done.Epoch, EndOffset: done.End})

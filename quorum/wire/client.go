@@ -234,7 +234,9 @@ func (c *Codec) decodeOffsetForLeaderEpoch(r *Request, req *kmsg.OffsetForLeader
 		for _, p := range t.Partitions {
 			ours := r.Body == nil && c.named(t.Topic, p.Partition)
 			if ours {
-				r.Body = &OffsetForLeaderEpochRequest{CurrentEpoch: raft.Epoch(p.CurrentLeaderEpoch), Epoch: raft.Epoch(p.LeaderEpoch)}
+				r.Body = &OffsetForLeaderEpochRequest{
+					CurrentEpoch: raft.Epoch(p.CurrentLeaderEpoch), Epoch: raft.Epoch(p.LeaderEpoch), AnyMember: isStale(&req.UnknownTags),
+				}
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}

@@ -14,7 +14,8 @@ import (
 // UnknownAge is the age of a member's data if the member has not been up to date since it started.
 const UnknownAge time.Duration = -time.Millisecond
 
-// MarkStale marks a ListOffsets or Fetch request, by its tagged fields, as part of a stale read.
+// MarkStale marks a ListOffsets or Fetch request, by its tagged fields, as part of a stale read. From 0.6.0 on, the same mark
+// lets a member that does not lead respond to OffsetForLeaderEpoch.
 func MarkStale(tags *kmsg.Tags) { setTag(tags, nil) }
 
 func isStale(tags *kmsg.Tags) bool {

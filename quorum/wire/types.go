@@ -299,6 +299,7 @@ type (
 	OffsetForLeaderEpochRequest struct {
 		CurrentEpoch raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Epoch        raft.Epoch
+		AnyMember    bool // the request has MarkStale's mark, so a member that does not lead may respond
 	}
 	// OffsetForLeaderEpochResponse has the largest epoch at or below the requested one, and its end
 	// offset. Both are -1 if there is none.

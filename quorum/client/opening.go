@@ -1,0 +1,277 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+const (
+	// connectTimeout limits a TCP connection attempt. It doubles with each timeout, in case the network is slow. A handshake
+	// that takes this long is overdue, but goes on.
+	connectTimeout = time.Second
+	// handshakeTimeout limits each step of a handshake. It is long, because an overloaded member makes new connections wait, and
+	// a second attempt would only join the end of that queue.
+	handshakeTimeout = 30 * time.Second
+)
+
+// opening is a connection on its way through TCP, TLS and authentication. The session's mutex guards it.
+type opening struct {
+	cancel   context.CancelFunc
+	began    time.Time
+	accepted bool // the TCP connection is established
+	answered bool // the member has sent a byte
+	overdue  bool
+	timer    *time.Timer // sets overdue
+}
+
+// openingState reports whether a connection to the member is overdue, and whether the member has accepted one.
+func (m *member) openingState() (overdue, accepted bool) {
+	for _, o := range m.openings {
+		overdue, accepted = overdue || o.overdue, accepted || o.accepted
+	}
+	return overdue, accepted
+}
+
+// cancelUnanswered cancels the connections on which the member has not spent anything yet, unless a request waits for them.
+func (m *member) cancelUnanswered() {
+	if m.awaitedFor(forLeader, forMove, forKgo) {
+		return
+	}
+	for _, o := range m.openings {
+		if !o.answered {
+			o.cancel()
+		}
+	}
+}
+
+// dialBudget limits the new connections to one address.
+type dialBudget struct {
+	// extra is how many connections may be opened at once besides the first. It grows with each one that succeeds while
+	// callers wait, so a member that is slow or silent gets only one.
+	extra    int
+	nextDial time.Time // of the token bucket
+
+	failures int // consecutive failures
+	timeouts int // consecutive timeouts of the TCP connection
+	err      error
+	retryAt  time.Time // until then, callers get err
+	silent   bool      // the member has stopped responding, so new connections are overdue from the start
+}
+
+// A caller that gives up a request closes its connection, so impatient callers could use up a member's
+// max.connection.creation.rate. Each user of a session adds this much to the budget of an address.
+const (
+	dialBurst = 3 * maxInFlight
+	dialEvery = 50 * time.Millisecond
+)
+
+// take counts a dial, and returns how long it must wait.
+func (b *dialBudget) take(users int) time.Duration {
+	at := later(b.nextDial, time.Now().Add(-(dialBurst-1)*dialEvery))
+	b.nextDial = at.Add(dialEvery / time.Duration(users))
+	return time.Until(at)
+}
+
+func (b *dialBudget) fail(err error) {
+	pause := min(minBackoff<<min(b.failures, 10), maxBackoff)
+	b.extra, b.err, b.retryAt = 0, err, time.Now().Add(jitter(pause))
+	b.failures++
+}
+
+func (m *member) forgetFailures() {
+	m.budget = dialBudget{extra: m.budget.extra, nextDial: m.budget.nextDial}
+}
+
+// jitter returns a random duration between half of d and d.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
+
+// openForWaiters opens as many connections as the waiters need and the budget allows. The caller holds mu.
+func (s *session) openForWaiters(m *member) {
+	if len(m.openings) == 0 && time.Now().Before(m.budget.retryAt) {
+		m.failWaiters(func(purpose) error { return m.budget.err })
+	}
+	for len(m.openings) < min(len(m.waiters), 1+m.budget.extra) {
+		s.open(m)
+	}
+}
+
+// open starts a connection. The caller holds mu.
+func (s *session) open(m *member) {
+	ctx, cancel := context.WithCancel(s.life)
+	wait := m.budget.take(max(s.users, 1))
+	o := &opening{cancel: cancel, began: time.Now(), overdue: m.budget.silent}
+	o.timer = time.AfterFunc(max(wait, 0)+stallAfter, func() { s.openingIsOverdue(m, o) })
+	m.openings = append(m.openings, o)
+	timeout := connectTimeout << min(m.budget.timeouts, 4)
+	go func() {
+		defer cancel()
+		defer o.timer.Stop()
+		sleep.For(ctx, wait)
+		k, err := s.connect(ctx, m, o, timeout)
+		s.opened(m, o, acquired{conn: k, err: err}, ctx.Err() != nil)
+	}()
+}
+
+func (s *session) openingIsOverdue(m *member, o *opening) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o.overdue = true
+	if o.accepted && slices.Contains(m.openings, o) {
+		s.recordFailure(m, withAddress(m.address, errSilent))
+	}
+	s.review(m)
+}
+
+// recordFailure keeps the failure of a connection as a possible reason for a timeout, if a call is waiting for that connection.
+func (s *session) recordFailure(m *member, err error) {
+	if m.awaitedFor(forRequest, forLeader, forMove, forKgo) {
+		s.trouble.unreachable(m.address, err, s.known.leader)
+	}
+}
+
+// opened passes the result of an opening to the waiters.
+func (s *session) opened(m *member, o *opening, result acquired, canceled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m.openings = slices.DeleteFunc(m.openings, func(other *opening) bool { return other == o })
+	switch {
+	case result.err == nil:
+		m.forgetFailures()
+		s.trouble.reached(m.address)
+		s.put(m, result.conn)
+		m.budget.extra = min(m.budget.extra+1, len(m.waiters), maxInFlight-1)
+		s.openForWaiters(m)
+	case canceled:
+		m.failWaiters(func(purpose) error { return withAddress(m.address, errSilent) })
+	default:
+		if !o.accepted && errors.Is(result.err, errSilent) {
+			m.budget.timeouts++
+			m.budget.silent = true
+		}
+		m.budget.fail(result.err)
+		s.recordFailure(m, result.err)
+		m.failWaiters(func(purpose) error { return result.err })
+	}
+}
+
+// connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
+func (s *session) connect(ctx context.Context, m *member, o *opening, timeout time.Duration) (*conn, error) {
+	raw, err := s.dial(ctx, m.address, timeout)
+	if err != nil {
+		return nil, withAddress(m.address, err)
+	}
+	s.mu.Lock()
+	o.accepted, o.overdue = true, false
+	o.timer.Reset(connectTimeout)
+	s.mu.Unlock()
+	raw = &firstByteConn{Conn: raw, arrived: func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		o.answered = true
+	}}
+
+	limited, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, errSilent)
+	defer cancel()
+	secured, err := s.client.secure(limited, raw, m.address)
+	if err != nil {
+		return nil, withAddress(m.address, causeOr(limited, err))
+	}
+	monitored := newMonitoredConn(secured, s, m.address)
+	k := newConn(monitored, m.address)
+	k.monitored, k.timeout = monitored, handshakeTimeout
+	if err = k.during(ctx, func() error { return s.introduce(ctx, k) }); err == nil && k.broken {
+		err = ctx.Err()
+	}
+	if err != nil {
+		_ = k.Close()
+		return nil, err
+	}
+	k.timeout, k.opened = s.client.timeout(), time.Now()
+	return k, nil
+}
+
+func (s *session) dial(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
+	limited, cancel := context.WithTimeoutCause(ctx, timeout, errSilent)
+	defer cancel()
+	raw, err := s.client.dial(limited, address)
+	if timedOut, ok := errors.AsType[net.Error](err); ok && timedOut.Timeout() {
+		return nil, errSilent
+	}
+	return raw, causeOr(limited, err)
+}
+
+// causeOr replaces an error by the reason for which the context has ended, if it has.
+func causeOr(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// introduce sends the first requests of a connection.
+func (s *session) introduce(ctx context.Context, k *conn) error {
+	if err := s.client.handshake(ctx, k); err != nil {
+		return err
+	}
+	if _, ok := k.versions.Of(wire.Metadata); !ok {
+		return errNotClientListener
+	}
+	if err := s.client.authenticate(ctx, k); err != nil {
+		return err
+	}
+	t, err := s.metadata(k)
+	k.first = t
+	k.cluster, k.topic, k.epoch = t.cluster, t.topic, -1
+	if t.leader == k.address {
+		k.epoch = t.epoch
+	}
+	return err
+}
+
+var errNotClientListener = errors.New("is a CONTROLLER listener: use the CLIENT address of a member")
+
+// metadata asks a member for the topology, and lets the session learn it. It asks for all topics, because a quorum has only one.
+func (s *session) metadata(k *conn) (topology, error) {
+	resp, sent := kmsg.NewPtrMetadataResponse(), time.Now()
+	if err := k.request(kmsg.NewPtrMetadataRequest(), 7, resp); err != nil {
+		return topology{}, err
+	}
+	k.roundTrip = time.Since(sent)
+	if len(resp.Topics) != 1 {
+		return topology{}, errNoPartition
+	}
+	t := topologyOf(resp)
+	if want := s.client.Topic; want != "" && want != t.topic {
+		return topology{}, &Error{Code: raft.UnknownTopicOrPartition, Message: fmt.Sprintf("the quorum's topic is %s, not %s", t.topic, want)}
+	}
+	s.learn(k.address, resp)
+	return t, checkFor(readingRoles, resp.Topics[0].ErrorCode, nil)
+}
+
+var errNoPartition = errors.New("the response is not for exactly one partition")
+
+// firstByteConn calls arrived when the first byte has been read.
+type firstByteConn struct {
+	net.Conn
+	arrived func()
+}
+
+func (c *firstByteConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && c.arrived != nil {
+		c.arrived()
+		c.arrived = nil
+	}
+	return n, err
+}

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// keepIdleFor is how long an idle connection stays open. It is short because most tables only read, and a member accepts a
+// limited number of connections.
+const keepIdleFor = 10 * time.Second
+
+// member is a session's state for one address. The session's mutex guards it.
+type member struct {
+	address string
+	idle    []*idleConn // the most recently used last
+	waiters []*waiter   // the oldest first; empty unless idle is
+
+	openings []*opening
+	budget   dialBudget
+	watches  map[*stallWatch]struct{} // the connections whose requests need the leader
+	overdue  int                      // how many of those have an overdue request
+	question question
+}
+
+// idleConn is a connection that is not in use. The timer expires it.
+type idleConn struct {
+	*conn
+	timer *time.Timer
+}
+
+// purpose is why a caller wants a connection. It decides how long the caller waits for one.
+type purpose uint8
+
+const (
+	forRequest purpose = iota // wait until the connection is open
+	forProbe                  // likewise, but a failure is not reported as the reason of a timeout
+	forLeader                 // give up when another member leads
+	forMove                   // give up when the member is slow: the caller can read where it is
+	forKgo                    // give up on a member that does not lead, if another would be faster: franz-go then tries that
+)
+
+var (
+	errSlow     = errors.New("has not completed the handshake yet")
+	errReplaced = errors.New("is no longer the leader")
+)
+
+type waiter struct {
+	purpose purpose
+	result  chan acquired // has room for the only result
+}
+
+type acquired struct {
+	conn *conn
+	err  error
+}
+
+// member returns the state for an address. The caller holds mu.
+func (s *session) member(address string) *member {
+	m := s.members[address]
+	if m == nil {
+		m = &member{address: address, watches: map[*stallWatch]struct{}{}}
+		s.members[address] = m
+	}
+	return m
+}
+
+// acquire returns an idle connection to the address, or the next one that is released or opened. It also returns when the
+// channel closed is closed.
+func (s *session) acquire(ctx context.Context, closed <-chan struct{}, address string, p purpose) (*conn, error) {
+	s.mu.Lock()
+	m := s.member(address)
+	if n := len(m.idle); n > 0 {
+		idle := m.idle[n-1]
+		m.idle = slices.Delete(m.idle, n-1, n)
+		s.mu.Unlock()
+		idle.timer.Stop()
+		return idle.conn, nil
+	}
+	w := &waiter{purpose: p, result: make(chan acquired, 1)}
+	m.waiters = append(m.waiters, w)
+	s.openForWaiters(m)
+	s.review(m)
+	s.mu.Unlock()
+
+	var err error
+	select {
+	case got := <-w.result:
+		return got.conn, got.err
+	case <-ctx.Done():
+		err = withAddress(address, context.Cause(ctx))
+	case <-closed:
+		err = ErrClosed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m.waiters = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == w })
+	if len(w.result) > 0 {
+		if got := <-w.result; got.conn != nil {
+			s.put(m, got.conn)
+		}
+	}
+	return nil, err
+}
+
+// review ends the waits that have become pointless, and starts a search if the leader is overdue. The caller holds mu.
+func (s *session) review(m *member) {
+	leads := m.address == s.known.leader
+	overdue, accepted := m.openingState()
+	m.failWaiters(func(p purpose) error {
+		switch {
+		case p == forLeader && s.known.leader != "" && !leads:
+			return withAddress(m.address, errReplaced)
+		case (p == forMove && overdue && accepted) || (p == forKgo && !leads && (overdue || s.hasSpare())):
+			return withAddress(m.address, errSlow)
+		}
+		return nil
+	})
+	if s.isStalled(m) {
+		s.startSearch()
+	}
+}
+
+// failWaiters ends the waits for which the function returns an error.
+func (m *member) failWaiters(reason func(purpose) error) {
+	m.waiters = slices.DeleteFunc(m.waiters, func(w *waiter) bool {
+		err := reason(w.purpose)
+		if err != nil {
+			w.result <- acquired{err: err}
+		}
+		return err != nil
+	})
+}
+
+func (m *member) awaitedFor(purposes ...purpose) bool {
+	return slices.ContainsFunc(m.waiters, func(w *waiter) bool { return slices.Contains(purposes, w.purpose) })
+}
+
+// release gives a connection back. The caller must not use it afterwards.
+func (s *session) release(k *conn) {
+	if k.broken {
+		_ = k.Close()
+	} else {
+		k.monitored.assign(nil, false)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := s.member(k.address)
+	if k.broken {
+		m.closeIdle() // the other connections to that member are probably broken too
+		return
+	}
+	s.put(m, k)
+}
+
+// put passes a working connection to the oldest waiter, or keeps it. The caller holds mu.
+func (s *session) put(m *member, k *conn) {
+	// A bootstrap address may be that of a Service, and the next connection may reach a member that knows more.
+	mayBeService := !s.known.lists(m.address) && time.Since(k.opened) > s.client.timeout()
+	switch {
+	case len(m.waiters) > 0:
+		m.waiters[0].result <- acquired{conn: k}
+		m.waiters = slices.Delete(m.waiters, 0, 1)
+	case s.life.Err() != nil || mayBeService:
+		k.monitored.discard()
+	default:
+		idle := &idleConn{conn: k}
+		idle.timer = time.AfterFunc(keepIdleFor, func() { s.expire(m, idle) })
+		m.idle = append(m.idle, idle)
+	}
+}
+
+func (s *session) expire(m *member, idle *idleConn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.Contains(m.idle, idle) && s.needsSpares(m) && len(m.idle) <= sparesPerVoter {
+		idle.timer.Reset(keepIdleFor)
+		return
+	}
+	m.drop(idle.conn, idle)
+}
+
+// drop closes a connection if it is idle. If since is not nil, it must not have been used after that.
+func (m *member) drop(k *conn, since *idleConn) {
+	m.idle = slices.DeleteFunc(m.idle, func(idle *idleConn) bool {
+		matches := idle.conn == k && (since == nil || since == idle)
+		if matches {
+			idle.close()
+		}
+		return matches
+	})
+}
+
+func (m *member) closeIdle() {
+	for _, idle := range m.idle {
+		idle.close()
+	}
+	m.idle = nil
+}
+
+func (idle *idleConn) close() {
+	idle.timer.Stop()
+	idle.monitored.discard()
+}

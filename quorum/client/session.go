@@ -1,0 +1,200 @@
+package client
+
+import (
+	"context"
+	"net"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// session is what the Tables of one Client share: the topology, the connections that are not in use, and one search for the
+// leader. A Log has a session of its own. See docs/adr/0032.
+//
+//	session.go   the topology, and the lifetime of a session
+//	pool.go      idle connections, and the callers that wait for one
+//	opening.go   new connections, and their budget
+//	lookup.go    the search for the leader
+//	failover.go  requests that get no response
+//	spares.go    a writer's connections to the other voters
+//
+// Invariants:
+//   - A connection that is being opened belongs to the session. A caller that gives up does not close it.
+//   - Every dial starts in session.open, so lookups, probes and retries share its budget.
+//   - mu is never held during I/O that can block, or while a monitor's mutex is taken.
+type session struct {
+	client    Client
+	bootstrap []string
+	key       sessionKey
+	life      context.Context // ends when the last user has left
+	end       context.CancelFunc
+
+	mu      sync.Mutex
+	users   int
+	known   topology
+	members map[string]*member // by address, including those of bootstrap servers
+	// confirmedAt is when a member last named the known leader, and lastLeader is that leader, even after forget.
+	confirmedAt time.Time
+	lastLeader  string
+	search      search
+	writes      writeActivity
+	trouble     trouble
+}
+
+// topology is the content of a Metadata response.
+type topology struct {
+	cluster string
+	topic   string
+	epoch   int32
+	leader  string           // the leader's address; empty: not known
+	members map[int32]string // addresses by node id
+	voters  []string
+}
+
+func topologyOf(resp *kmsg.MetadataResponse) topology {
+	t := topology{epoch: -1, members: map[int32]string{}}
+	if resp.ClusterID != nil {
+		t.cluster = *resp.ClusterID
+	}
+	for _, b := range resp.Brokers {
+		t.members[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	for _, topic := range resp.Topics {
+		if topic.Topic != nil {
+			t.topic = *topic.Topic
+		}
+		for _, p := range topic.Partitions {
+			t.leader, t.epoch = t.members[p.Leader], p.LeaderEpoch
+			for _, id := range p.ISR {
+				if address, ok := t.members[id]; ok {
+					t.voters = append(t.voters, address)
+				}
+			}
+		}
+	}
+	return t
+}
+
+func (t topology) lists(address string) bool {
+	for _, listed := range t.members {
+		if listed == address {
+			return true
+		}
+	}
+	return false
+}
+
+// sessionKey identifies a Client with its settings. Programs copy a Client, or change it between two calls of OpenTable, and a
+// Table must never get a connection with other credentials. So the session is not a field of the Client.
+type sessionKey struct {
+	client            *Client
+	bootstrap         string
+	topic, rack       string
+	timeout           time.Duration
+	security          *Security
+	user, password    string
+	dial, getSecurity reflect.Value // unlike functions, these can be compared
+}
+
+var shared = struct {
+	sync.Mutex
+	sessions map[sessionKey]*session
+}{sessions: map[sessionKey]*session{}}
+
+// sharedSession joins the session of the Client's open Tables, or starts it. Call leave when done.
+func (c *Client) sharedSession(bootstrap []string) *session {
+	key := sessionKey{
+		client: c, bootstrap: strings.Join(bootstrap, ","), topic: c.Topic, rack: c.Rack, timeout: c.Timeout,
+		security: c.Security, dial: reflect.ValueOf(c.Dial), getSecurity: reflect.ValueOf(c.GetSecurity),
+	}
+	if c.Security != nil {
+		key.user, key.password = c.Security.User, c.Security.Password
+	}
+	shared.Lock()
+	defer shared.Unlock()
+	s := shared.sessions[key]
+	if s == nil {
+		s = c.newSession(bootstrap)
+		s.key = key
+		shared.sessions[key] = s
+		return s
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users++
+	return s
+}
+
+// newSession returns a session with one user. Call leave when done.
+func (c *Client) newSession(bootstrap []string) *session {
+	s := &session{client: *c, bootstrap: withPeersService(bootstrap), users: 1, members: map[string]*member{}}
+	s.life, s.end = context.WithCancel(context.Background())
+	s.search.wake = make(chan struct{}, 1)
+	return s
+}
+
+// leave ends the session, and closes its connections, if it has no other user.
+func (s *session) leave() {
+	shared.Lock()
+	defer shared.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users--
+	if s.users > 0 {
+		return
+	}
+	delete(shared.sessions, s.key)
+	s.end()
+	for _, m := range s.members {
+		m.closeIdle()
+	}
+}
+
+func (s *session) topology() topology {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.known
+}
+
+// learn processes a member's Metadata response. It adopts the topology, unless that has no leader or is outdated.
+func (s *session) learn(address string, resp *kmsg.MetadataResponse) {
+	t := topologyOf(resp)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.trouble.recordMetadata(address, resp, t.leader, s.known.leader)
+	outdated := s.known.leader != "" && t.cluster == s.known.cluster && t.epoch < s.known.epoch
+	if t.leader == "" || outdated {
+		return
+	}
+	first, elected := s.lastLeader == "", t.cluster != s.known.cluster || t.epoch != s.known.epoch
+	s.known, s.lastLeader, s.confirmedAt = t, t.leader, time.Now()
+	if elected {
+		s.member(t.leader).forgetFailures()
+	}
+	for _, m := range s.members {
+		if first && m.address != t.leader {
+			m.cancelUnanswered()
+		}
+		s.abortIfReplaced(m, elected)
+		s.review(m)
+	}
+	s.search.finishLookup(t, nil)
+}
+
+// forget clears the known leader after a request to the leader of topology t has failed. It does
+// nothing if a newer leader is known by now.
+func (s *session) forget(t topology) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known.leader == t.leader && s.known.epoch == t.epoch {
+		s.known.leader = ""
+	}
+}
+
+// isVoter reports whether an address is that of a known voter. The caller holds mu.
+func (s *session) isVoter(address string) bool { return slices.Contains(s.known.voters, address) }
