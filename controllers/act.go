@@ -316,6 +316,7 @@ func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan
 			request.Candidates = append(request.Candidates, status.ReplicaKey{NodeID: id})
 		}
 	}
+	s.handoffRequested = true
 	accepted, err := r.Admin.HandOff(ctx, leader, request)
 	var problem *status.Problem
 	switch {

@@ -54,6 +54,8 @@ type scope struct {
 	responsesCurrent bool
 
 	results plan.Results // the results of the actions executed so far
+	// handoffRequested is true once a handoff request has been sent, whatever its result.
+	handoffRequested bool
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
@@ -143,6 +145,8 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 		Voters: *spec.Voters.Replicas, Observers: *spec.Observers.Replicas, Size: spec.Storage.Size.Value(),
 		FetchTimeout:     spec.Raft.FetchTimeout.Duration,
 		MinReady:         time.Duration(*spec.Rollout.MinReadySeconds) * time.Second,
+		LeaderTrial:      spec.Rollout.LeaderTrial.Duration,
+		LeaderTrialSet:   mq.Spec.Rollout != nil && mq.Spec.Rollout.LeaderTrial != nil,
 		MemberTimeout:    spec.Rollout.MemberTimeout.Duration,
 		HandoffMaxPause:  spec.Rollout.Handoff.MaxPause.Duration,
 		HandoffCatchUp:   spec.Rollout.Handoff.CatchUpTimeout.Duration,

@@ -376,6 +376,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation
 	}
+	m.NeverReady = neverReady(&mq.Status)
 	if e := mq.Status.Effective; e != nil {
 		m.SpecVoters = e.Voters
 		if size, err := resource.ParseQuantity(e.Storage.Size); err == nil {
@@ -393,10 +394,25 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, timeOf(r.LastLeaderChange)
 	m.HandoffFailures = r.HandoffFailures
 	m.HibernatedRevision = r.HibernatedRevision
+	m.StableRevision = r.StableRevision
+	m.TrialStarted = r.TrialStarted
+	m.HandBackRequested = r.HandBackRequested
 	if h := r.LastHandoff; h != nil {
 		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
 	}
 	return m
+}
+
+// neverReady reports whether the quorum is still in its first deployment: Ready has not changed since the quorum
+// formed, and no rollout has started.
+func neverReady(s *v1alpha1.MetadataQuorumStatus) bool {
+	ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady)
+	formed := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionBootstrapped)
+	rolledOut := s.Rollout != nil && s.Rollout.StartedAt != nil
+	if ready == nil || formed == nil || ready.Status == metav1.ConditionTrue || rolledOut {
+		return false
+	}
+	return formed.Status != metav1.ConditionTrue || !ready.LastTransitionTime.After(formed.LastTransitionTime.Time)
 }
 
 func timeOf(t *metav1.Time) time.Time {
@@ -424,10 +440,16 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 		next = old.DeepCopy()
 	}
 	m := plan.Remember(o)
+	if s.handoffRequested {
+		m = plan.RememberHandoff(o)
+	}
 	next.Revision, next.Epoch = m.Revision, m.Epoch
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
 	next.LastLeaderChange = timePointer(m.LastLeaderChange)
 	next.HibernatedRevision = m.HibernatedRevision
+	next.StableRevision = m.StableRevision
+	next.TrialStarted = m.TrialStarted
+	next.HandBackRequested = m.HandBackRequested
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false
 	for _, p := range o.Pods {

@@ -28,7 +28,9 @@ const (
 func (s *scope) steady(step plan.Step) bool {
 	secured := s.security == nil || s.security.plan.Reason == v1alpha1.ReasonSecured && s.security.plan.Status.UpToDate
 	backedUp := s.mq.Spec.Backup == nil || s.backup.ip != ""
-	return step.Reason == v1alpha1.ReasonUpToDate && s.mq.Spec.External == nil && secured && backedUp
+	// A first deployment is up to date before its members have settled, which SafeToRestart still waits for.
+	idle := step.Reason == v1alpha1.ReasonUpToDate && plan.RolloutComplete(s.obs)
+	return idle && s.mq.Spec.External == nil && secured && backedUp
 }
 
 // scheduleChecks is like schedule, for a steady quorum whose responses were just reported. It reports false, and

@@ -71,7 +71,11 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 			return plan.PinnedNode{Name: host, Gone: true}
 		}
 	case 1:
-		return plan.PinnedNode{Name: nodes.Items[0].Name, Cordoned: nodes.Items[0].Spec.Unschedulable}
+		node := &nodes.Items[0]
+		notReady := slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+			return c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue
+		})
+		return plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady}
 	}
 	return plan.PinnedNode{}
 }

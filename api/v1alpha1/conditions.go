@@ -109,6 +109,12 @@ const (
 	// ReasonSettling: a restarted member has been ready and caught up for less than
 	// rollout.minReadySeconds.
 	ReasonSettling = "Settling"
+	// ReasonLeaderTrial: an updated voter has led for less than rollout.leaderTrial, so the last voter on the
+	// old revision keeps running.
+	ReasonLeaderTrial = "LeaderTrial"
+	// ReasonLeaderTrialInterrupted: rollout.leaderTrial is set, and the voter on the old revision has become
+	// the leader again during the trial.
+	ReasonLeaderTrialInterrupted = "LeaderTrialInterrupted"
 	// ReasonQuorumAtStake: restarting this member would leave less than a majority of the voters in sync.
 	ReasonQuorumAtStake = "QuorumAtStake"
 	// ReasonNoCaughtUpSuccessor: no updated voter is caught up, so the leader cannot hand off leadership.

@@ -146,7 +146,7 @@ func TestCreate(t *testing.T) {
   storage: {size: 20Gi, storageClassName: fast, accessMode: ReadWriteOncePod, whenDeleted: Delete, whenScaled: Delete}
   raft: {electionTimeout: 500ms, fetchTimeout: 1.5s, electionBackoffMax: 1s, requestTimeout: 2s, appendLinger: 0s}
   log: {segmentBytes: 64Mi}
-  rollout: {strategy: InPlace, handoff: {maxPause: 100ms, catchUpTimeout: 1m}, minReadySeconds: 0, memberTimeout: 1h30m, onMemberFailure: Pause, restartedAt: "2026-11-30T00:00:00Z"}
+  rollout: {strategy: InPlace, handoff: {maxPause: 100ms, catchUpTimeout: 1m}, minReadySeconds: 0, leaderTrial: 1h, memberTimeout: 1h30m, onMemberFailure: Pause, restartedAt: "2026-11-30T00:00:00Z"}
   podTemplate: {spec: {anything: goes}}
   paused: true`, ""},
 		"a size may be a plain number":                {name + "spec: {storage: {size: 1073741824}, log: {segmentBytes: 8388608}}", ""},
@@ -195,6 +195,7 @@ func TestCreate(t *testing.T) {
 		"a segment smaller than a batch":              {name + "spec: {log: {segmentBytes: 1Mi}}", "at least 8Mi"},
 		"a segment of two gigabytes":                  {name + "spec: {log: {segmentBytes: 2Gi}}", "below 2Gi"},
 		"a pause of a minute":                         {name + "spec: {rollout: {handoff: {maxPause: 1m}}}", "between 10ms and 2s"},
+		"a leader trial of two hours":                 {name + "spec: {rollout: {leaderTrial: 2h}}", "at most 1h"},
 		"a member timeout of a second":                {name + "spec: {rollout: {memberTimeout: 1s}}", "at least 1m"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -242,7 +243,7 @@ func TestEffectiveShowsEveryDefault(t *testing.T) {
 		`"storage":{"size":"1Gi","accessMode":"ReadWriteOnce","whenDeleted":"Retain","whenScaled":"Retain"},` +
 		`"raft":{"electionTimeout":"1s","fetchTimeout":"2s","electionBackoffMax":"1s","requestTimeout":"2s","appendLinger":"0s"},` +
 		`"segmentBytes":"128Mi",` +
-		`"rollout":{"strategy":"InPlace","maxPause":"250ms","catchUpTimeout":"10s","minReadySeconds":10,"memberTimeout":"10m0s","onMemberFailure":"Pause"}}`
+		`"rollout":{"strategy":"InPlace","maxPause":"250ms","catchUpTimeout":"10s","minReadySeconds":10,"leaderTrial":"10s","memberTimeout":"10m0s","onMemberFailure":"Pause"}}`
 	if string(got) != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

@@ -62,6 +62,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	fill(&s.Rollout, RolloutSpec{})
 	fill(&s.Rollout.Strategy, RolloutInPlace)
 	fill(&s.Rollout.MinReadySeconds, DefaultMinReadySeconds)
+	fillDuration(&s.Rollout.LeaderTrial, time.Duration(*s.Rollout.MinReadySeconds)*time.Second)
 	fillDuration(&s.Rollout.MemberTimeout, DefaultMemberTimeout)
 	fill(&s.Rollout.OnMemberFailure, PauseOnFailure)
 	fill(&s.Rollout.Handoff, HandoffSpec{})
@@ -91,7 +92,8 @@ func Effective(spec *MetadataQuorumSpec) *EffectiveStatus {
 		SegmentBytes: s.Log.SegmentBytes.String(),
 		Rollout: EffectiveRollout{
 			Strategy: *s.Rollout.Strategy, MaxPause: *s.Rollout.Handoff.MaxPause, CatchUpTimeout: *s.Rollout.Handoff.CatchUpTimeout,
-			MinReadySeconds: *s.Rollout.MinReadySeconds, MemberTimeout: *s.Rollout.MemberTimeout, OnMemberFailure: *s.Rollout.OnMemberFailure,
+			MinReadySeconds: *s.Rollout.MinReadySeconds, LeaderTrial: *s.Rollout.LeaderTrial,
+			MemberTimeout: *s.Rollout.MemberTimeout, OnMemberFailure: *s.Rollout.OnMemberFailure,
 		},
 	}
 	if s.Storage.StorageClassName != nil {

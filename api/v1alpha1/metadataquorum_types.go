@@ -330,6 +330,16 @@ type RolloutSpec struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=3600
 	MinReadySeconds *int32 `json:"minReadySeconds,omitempty"`
+	// LeaderTrial is how long an updated voter must lead before the last voter on the old revision is
+	// restarted. Until then, reverting the spec moves leadership back with one handoff. If this field is set
+	// and the old voter leads again during the trial, the update stalls. A revert, a restart and a quorum
+	// with one voter have no trial. At most 1h. Default: minReadySeconds.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=16
+	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
+	// +kubebuilder:validation:XValidation:rule="duration(self) <= duration('1h')",message="rollout.leaderTrial must be at most 1h"
+	LeaderTrial *Duration `json:"leaderTrial,omitempty"`
 	// MemberTimeout is how long a restarted member may take to become ready and catch up. After that the
 	// quorum is Stalled. No other member is restarted in the meantime, and a new spec still applies
 	// immediately. Default: 10m.

@@ -134,6 +134,10 @@ type EffectiveRollout struct {
 	CatchUpTimeout metav1.Duration `json:"catchUpTimeout"`
 	// MinReadySeconds is how long a restarted member must be ready before the next one is restarted.
 	MinReadySeconds int32 `json:"minReadySeconds"`
+	// LeaderTrial is how long an updated voter must lead before the last old voter is restarted. Operators
+	// before 0.6.0 do not write it.
+	// +optional
+	LeaderTrial metav1.Duration `json:"leaderTrial"`
 	// MemberTimeout is how long a restarted member may take to become ready.
 	MemberTimeout metav1.Duration `json:"memberTimeout"`
 	// OnMemberFailure is what happens if a restarted member keeps failing.
@@ -319,6 +323,15 @@ type RolloutStatus struct {
 	// off accordingly.
 	// +optional
 	HandoffFailures int32 `json:"handoffFailures,omitempty"`
+	// StableRevision is the last revision that all voters ran. A return to it is a revert.
+	// +optional
+	StableRevision string `json:"stableRevision,omitempty"`
+	// TrialStarted is true if an updated voter has led while only one voter was left on an old revision.
+	// +optional
+	TrialStarted bool `json:"trialStarted,omitempty"`
+	// HandBackRequested is true if the operator has requested the handoff with which a revert begins.
+	// +optional
+	HandBackRequested bool `json:"handBackRequested,omitempty"`
 	// HibernatedRevision is the revision that ran before a hibernation. All members but one resume with it.
 	// +optional
 	HibernatedRevision string `json:"hibernatedRevision,omitempty"`

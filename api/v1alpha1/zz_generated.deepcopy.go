@@ -213,6 +213,7 @@ func (in *EffectiveRollout) DeepCopyInto(out *EffectiveRollout) {
 	*out = *in
 	out.MaxPause = in.MaxPause
 	out.CatchUpTimeout = in.CatchUpTimeout
+	out.LeaderTrial = in.LeaderTrial
 	out.MemberTimeout = in.MemberTimeout
 }
 
@@ -1117,6 +1118,11 @@ func (in *RolloutSpec) DeepCopyInto(out *RolloutSpec) {
 	if in.MinReadySeconds != nil {
 		in, out := &in.MinReadySeconds, &out.MinReadySeconds
 		*out = new(int32)
+		**out = **in
+	}
+	if in.LeaderTrial != nil {
+		in, out := &in.LeaderTrial, &out.LeaderTrial
+		*out = new(Duration)
 		**out = **in
 	}
 	if in.MemberTimeout != nil {

@@ -45,6 +45,7 @@ spec:
       expr: |-
         kraft_operator_quorum_condition{type="Ready"} == 0
           unless on (namespace, name) kraft_operator_quorum_condition{type="Paused"} == 1
+          unless on (namespace, name) kraft_operator_quorum_condition_reason{type="Ready", reason="LeaderTrial"}
       for: 30m
       labels:
         severity: warning
@@ -148,6 +149,20 @@ spec:
         summary: The leader of {{ $labels.namespace }}/{{ $labels.quorum }} changed {{ $value }} times in 15 minutes.
         description: Each election pauses appends briefly. A slow disk, a busy node or the network is the usual cause.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftleadershipunstable
+    - alert: KraftAppendsRejected
+      # Errors that clients retry do not count, and neither do failed conditions (POLICY_VIOLATION).
+      expr: |-
+        (sum by (namespace, quorum, pod) (increase(quorum_client_errors_total{request="Produce",
+          error!~"NOT_LEADER_OR_FOLLOWER|NOT_ENOUGH_REPLICAS|REQUEST_TIMED_OUT|KAFKA_STORAGE_ERROR|CORRUPT_MESSAGE|UNKNOWN_TOPIC_.*|POLICY_VIOLATION"
+        }[2m])) >= 5)
+          / sum by (namespace, quorum, pod) (increase(quorum_requests_total{request="Produce"}[2m])) > 0.25
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $labels.namespace }}/{{ $labels.pod }} rejects {{ $value | humanizePercentage }} of its appends.'
+        description: Clients do not retry these errors. If a rolling update has just moved the leader, revert it.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftappendsrejected
     - alert: KraftReadersNearLimit
       expr: quorum_readers / quorum_readers_max > 0.9
       for: 10m

@@ -102,6 +102,7 @@ var fieldChanges = map[string]struct {
 
 	"rollout.restartedAt":            {applied, `rollout: {restartedAt: "NOW"}`},
 	"rollout.minReadySeconds":        {immediate, `rollout: {minReadySeconds: 1}`},
+	"rollout.leaderTrial":            {immediate, `rollout: {leaderTrial: 10m}`},
 	"rollout.memberTimeout":          {immediate, `rollout: {memberTimeout: 20m}`},
 	"rollout.strategy":               {immediate, `rollout: {strategy: InPlace}`},
 	"rollout.onMemberFailure":        {immediate, `rollout: {onMemberFailure: Pause}`},

@@ -21,6 +21,7 @@ func (m *model) reconcile(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
 	m.checkAdvice(s.Message)
+	m.checkUpdate(o, s)
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)
@@ -38,6 +39,10 @@ func (m *model) reconcile(works int) Step {
 		case m.refuses != nil && m.refuses(a):
 			results.Record(a, QuotaExceeded)
 		default:
+			if is[HandOff](a) {
+				m.memory.HandBackRequested = RememberHandoff(o).HandBackRequested
+				m.update.handoffRequested = true
+			}
 			m.apply(a)
 			results.Record(a, Succeeded)
 		}

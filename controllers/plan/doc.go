@@ -19,6 +19,7 @@
 //
 //	identityConflict        PVCs, identity record and spec disagree: change nothing
 //	acceptRestored          a user has accepted restored PVCs: record them
+//	handBack                a revert: move leadership to a voter that still runs the stable revision
 //	replaceNonContributing  recreate Pods that have terminated, or are outdated and cannot start
 //	bootstrap               create the identity record and PVCs, format, seal; or adopt existing PVCs
 //	recoverQuorum           a majority of disks is lost and a user has accepted a verdict
@@ -44,7 +45,8 @@
 //	securityPending         certificates, users or the security mode have not reached all members
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
-// open. A closed gate's message becomes the condition's message.
+// open. A closed gate's message becomes the condition's message. The one exception is handBack, which needs only a
+// confirmed leader.
 //
 // # Quota
 //
@@ -58,7 +60,8 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, members.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, gates.go, repair.go, observers.go, voters*.go, replace.go, recover.go.
+// rollout.go, gates.go, handoff.go, trial.go, memory.go, repair.go,
+// observers.go, voters*.go, replace.go, recover.go.
 //
 // This package is not a public API: it may change with any release.
 package plan

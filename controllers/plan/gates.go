@@ -30,7 +30,8 @@ const (
 
 // gates are the safety checks that must all be open, that is, return no refusal, before the operator
 // restarts a contributing voter or moves leadership away from it. An unhealthy or unschedulable
-// observer does not affect commits, so it blocks only other observers. The exception is gateCanary.
+// observer does not affect commits, so it blocks no voter. The exception is gateCanary. The gates of the
+// leader trial (trial.go) are not listed, because they keep a way back rather than a majority.
 var gates = []func(Observation, member) Refusal{
 	func(o Observation, _ member) Refusal { return gateLeader(o) },
 	func(o Observation, _ member) Refusal { return gateOneAtATime(o, voterSet(o)) },

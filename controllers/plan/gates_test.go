@@ -95,7 +95,7 @@ func TestSafeToRestart(t *testing.T) {
 // Losing the Memory only causes delays. While the quorum is idle the Memory stays unchanged, so it
 // causes no status writes.
 func TestRememberCountsChangesOfOneRoll(t *testing.T) {
-	o := quiet()
+	o := quiet(stable(newRevision))
 	if diff := cmp.Diff(o.Memory, Remember(o)); diff != "" {
 		t.Errorf("a quiet pass changes the memory:\n%s", diff)
 	}

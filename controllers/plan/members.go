@@ -250,7 +250,7 @@ func (o Observation) predictsFailure(m, next member) bool {
 		return false
 	}
 	switch withoutVote := o.entry(m.id) == nil; {
-	case o.unschedulableAnyway(m.pod):
+	case o.unschedulableAnyway(m.pod), m.observer && o.unreachable(m.pod):
 		return false
 	case withoutVote && m.pod.Token == foreignData: // it has bound another cluster's volume
 		return false
@@ -321,6 +321,12 @@ func (o Observation) lacksCapacity(m member) bool {
 	return o.unschedulableAnyway(m.pod)
 }
 
+// downAnyway reports whether the member is unreachable, or lacks a node or quota, for a reason other than the
+// wanted revision.
+func (o Observation) downAnyway(m member) bool {
+	return o.lacksCapacity(m) || (m.pod != nil && o.unreachable(m.pod))
+}
+
 // unschedulableAnyway reports whether the Pod is unschedulable for a reason other than the wanted
 // revision.
 func (o Observation) unschedulableAnyway(p *Pod) bool {
@@ -328,8 +334,8 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 		return false
 	}
 	c := o.claim(p.Claim)
-	volumeNodeGone := c != nil && c.PinnedTo.Gone
-	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || volumeNodeGone
+	volumeNodeUnavailable := c != nil && (c.PinnedTo.Gone || c.PinnedTo.NotReady || c.PinnedTo.Cordoned)
+	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || volumeNodeUnavailable
 }
 
 // runs reports whether any member runs the wanted revision.

@@ -71,6 +71,9 @@ type model struct {
 	hidesVolumes bool                         // the operator may not list PVs
 	formatsFor   map[types.UID][]InitialVoter // the initial voters in each format Pod's arguments
 	replanned    bool                         // the operator has reduced the initial voters
+
+	noRoom map[int32]bool // members for whose new Pods no node has room
+	update updateState    // for the invariants of a rolling update
 }
 
 // lateAction is a request that is still in flight.
@@ -117,6 +120,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 	m.want = build(int(voters), 0).Want
 	m.want.Observers = observers
 	m.want.MinReady = 3 * time.Second
+	m.want.LeaderTrial = m.want.MinReady
 	return m
 }
 
@@ -293,12 +297,15 @@ func (m *model) kubelet() {
 		p := m.pods[id]
 		c := m.claims[p.Claim]
 		switch {
+		case p.Silent: // its kubelet is unreachable
 		case p.Terminating && m.now.Sub(p.TerminatingSince) >= 2*time.Second:
 			delete(m.pods, id)
 		case p.Terminating:
 			p.Running, p.Ready = false, false
 		case p.Phase == corev1.PodFailed:
 		case c == nil || c.Pending || c.PinnedTo.Gone || c.PinnedTo.Cordoned && !p.Running:
+			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
+		case (c.PinnedTo.NotReady || m.noRoom[id]) && p.Phase == corev1.PodPending:
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case p.Node == "":
 			p.Node, p.Problem = "n", ""

@@ -72,6 +72,8 @@ type Want struct {
 
 	FetchTimeout    time.Duration // raft.fetchTimeout; a voter that lags for longer does not contribute
 	MinReady        time.Duration // rollout.minReadySeconds
+	LeaderTrial     time.Duration // rollout.leaderTrial
+	LeaderTrialSet  bool          // the user has set rollout.leaderTrial
 	MemberTimeout   time.Duration // rollout.memberTimeout
 	HandoffMaxPause time.Duration // rollout.handoff.maxPause
 	HandoffCatchUp  time.Duration // rollout.handoff.catchUpTimeout
@@ -196,6 +198,7 @@ type PinnedNode struct {
 	Name     string
 	Gone     bool // the Node object no longer exists
 	Cordoned bool
+	NotReady bool // its condition Ready is False or Unknown
 }
 
 // ParkReason is why a PVC is parked, that is, retained but no longer used.
@@ -435,15 +438,22 @@ type Handoff struct {
 
 // Memory is state that cannot be observed, so the status carries it between reconciles. Losing it is
 // safe while the identity record or a PVC exists: it only resets the count of elections, the handoff
-// backoff and the order in which Pods get quota.
+// backoff, the leader trial and the order in which Pods get quota, and turns a revert into an ordinary update.
 type Memory struct {
 	Bootstrapped  bool   // the condition Bootstrapped is true
 	Ready         bool   // the condition Ready is true for the current generation
+	NeverReady    bool   // the condition Ready has not been true since the quorum formed, and no rollout has started
 	Revision      string // the revision that LeaderChanges is counted for; a new revision resets the count
 	LeaderChanges int32  // epoch changes during this rollout, including the handoff
 	Epoch         int32  // the last epoch in which the operator saw a leader; 0 if none yet
 	// LastLeaderChange is when that epoch was seen first.
 	LastLeaderChange time.Time
+	// StableRevision is the last revision that all voters ran, or "" if that is unknown.
+	StableRevision string
+	// TrialStarted is true if a voter has led with Revision while only one voter was left on an old revision.
+	TrialStarted bool
+	// HandBackRequested is true if the operator has requested a handoff during the revert to Revision.
+	HandBackRequested bool
 	// HibernatedRevision is the last revision that worked before a hibernation. It is "" once the voters have Pods again.
 	HibernatedRevision string
 	// HandoffFailures counts the failed handoffs since the last successful one. It determines the backoff.

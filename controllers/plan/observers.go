@@ -6,7 +6,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// scaleObservers adds observers up to the wanted number, or removes those with the highest IDs. It
+// scaleObservers adds observers up to the wanted number, or removes those that matter least. It
 // runs in every reconcile, even while a rollout waits. To remove an observer, it first parks the PVC,
 // which takes it out of use, and then deletes the Pod. In that order the Pod is not recreated if the
 // operator stops in between.
@@ -21,7 +21,7 @@ func scaleObservers(o Observation) []Action {
 		lost := !c.Deleting && o.unmountable(c, o.pod(c.NodeID))
 		if c == corrupt || lost {
 			// Give up this disk. No data is lost, because other members have the same records.
-			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
+			acts = append(acts, ParkClaim{Name: c.Name, UID: c.UID, NodeID: c.NodeID, As: ParkedReplaced})
 		} else {
 			slots = append(slots, c)
 		}
@@ -29,7 +29,7 @@ func scaleObservers(o Observation) []Action {
 	have, want := len(slots), int(o.Want.Observers)
 	if old := migratingObserver(o); old != nil && want > 0 {
 		if have > want && newObserversSettled(o) {
-			return append(acts, ParkClaim{old.claim.Name, old.claim.UID, old.id, ParkedScaled})
+			return append(acts, ParkClaim{Name: old.claim.Name, UID: old.claim.UID, NodeID: old.id, As: ParkedScaled})
 		}
 		want++ // add the replacement before the old observer is removed
 	}
@@ -37,22 +37,81 @@ func scaleObservers(o Observation) []Action {
 	for _, c := range spareClaims(o) {
 		if have+len(back) < want {
 			back = append(back, c)
-			acts = append(acts, UnparkClaim{c.Name, c.UID, c.NodeID})
+			acts = append(acts, UnparkClaim{Name: c.Name, UID: c.UID, NodeID: c.NodeID})
 		}
 	}
 	for _, id := range freeObserverIDs(o, want-have-len(back)) {
 		acts = append(acts, CreateClaim{
-			claimName(o.Want.Name, o.Want.UID, id, 0), id,
-			o.Identity.ClusterID, o.Identity.Image, withoutClaimUIDs(o.Identity.Voters),
+			Name: claimName(o.Want.Name, o.Want.UID, id, 0), NodeID: id,
+			ClusterID: o.Identity.ClusterID, Image: o.Identity.Image, Initial: withoutClaimUIDs(o.Identity.Voters),
 		})
 	}
-	for _, c := range slices.Backward(slots) {
-		if have > want && !c.Deleting && c.Recovery == nil {
-			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedScaled})
-			have--
-		}
+	for _, m := range observersToRemove(o, slots, have-want) {
+		acts = append(acts, ParkClaim{Name: m.claim.Name, UID: m.claim.UID, NodeID: m.id, As: ParkedScaled})
 	}
 	return append(acts, cleanUpObservers(o, append(slots, back...))...)
+}
+
+// observersToRemove chooses up to n observers for a scale-down: first those that do not serve, then those in
+// the zone with the most observers, then those with the highest IDs.
+func observersToRemove(o Observation, slots []*Claim, n int) []member {
+	if n <= 0 {
+		return nil
+	}
+	var candidates, chosen []member
+	inZone := map[string]int{}
+	for _, c := range slots {
+		m := member{id: c.NodeID, observer: true, claim: c, pod: o.pod(c.NodeID)}
+		inZone[o.zone(m)]++
+		// A PVC that is being deleted goes with its Pod. Without a leader, its log may be the best one left.
+		mayHoldBestLog := c.Deleting && !LeaderConfirmed(o)
+		if c.Recovery == nil && !mayHoldBestLog {
+			candidates = append(candidates, m)
+		}
+	}
+	rank := func(m member) []int {
+		peers := 1
+		if zone := o.zone(m); zone != "" {
+			peers = inZone[zone]
+		}
+		return []int{int(o.observerHealth(m)), peers, int(m.id)}
+	}
+	for len(chosen) < n && len(candidates) > 0 {
+		next := slices.MaxFunc(candidates, func(a, b member) int { return slices.Compare(rank(a), rank(b)) })
+		chosen = append(chosen, next)
+		inZone[o.zone(next)]--
+		candidates = slices.DeleteFunc(candidates, func(m member) bool { return m.id == next.id })
+	}
+	return chosen
+}
+
+// observerHealth orders observers for a scale-down, which removes the highest value first.
+type observerHealth int
+
+const (
+	observerServes     observerHealth = iota // or it is only restarting
+	observerNotServing                       // it is new, has long been unready for no known cause, or is losing its PVC
+	observerBroken                           // a known cause keeps it from serving
+)
+
+func (o Observation) observerHealth(m member) observerHealth {
+	p := m.pod
+	switch {
+	case o.overQuota(m), p != nil && o.unreachable(p):
+		return observerBroken
+	case m.claim.Deleting:
+		return observerNotServing
+	case p != nil && (p.Ready || p.Terminating):
+		return observerServes
+	case p != nil && (p.Problem != "" || Fault(o, m.id) != ""):
+		return observerBroken
+	}
+	isNew := o.Now.Sub(m.claim.Created) < problemGrace
+	longUnready := p != nil && o.unready(p) > problemGrace
+	if isNew || longUnready {
+		return observerNotServing
+	}
+	return observerServes
 }
 
 // corruptObserver returns the PVC of an observer that keeps exiting because of corrupt files, if that
@@ -125,7 +184,7 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 			continue
 		}
 		if !slices.ContainsFunc(slots, func(c *Claim) bool { return c.NodeID == p.NodeID }) {
-			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
+			acts = append(acts, DeletePod{Pod: p.Name, UID: p.UID, NodeID: p.NodeID})
 		}
 	}
 	if !o.Want.DeleteWhenScaled || gateLeader(o).Reason != "" { // without a leader, an observer's log may be the best one left
@@ -133,7 +192,7 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 	}
 	for _, c := range o.Claims {
 		if c.ofRemovedObserver() && !c.Deleting && o.pod(c.NodeID) == nil {
-			acts = append(acts, DeleteClaim{c.Name, c.UID, c.NodeID})
+			acts = append(acts, DeleteClaim{Name: c.Name, UID: c.UID, NodeID: c.NodeID})
 		}
 	}
 	return acts

@@ -30,6 +30,7 @@ const (
 var rules = []func(Observation) (Step, bool){
 	identityConflict,
 	acceptRestored,
+	handBack,
 	replaceNonContributing,
 	bootstrap,
 	recoverQuorum,
@@ -191,7 +192,7 @@ func revisions(o Observation) []Action {
 	case !r.Newest:
 		acts = append(acts, RaiseRevision{r.Name})
 	}
-	inUse := map[string]bool{o.Memory.HibernatedRevision: true}
+	inUse := map[string]bool{o.Memory.HibernatedRevision: true, o.Memory.StableRevision: true}
 	for _, p := range o.Pods {
 		inUse[p.Revision] = true
 	}

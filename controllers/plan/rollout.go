@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -33,6 +32,7 @@ func rolloutOrVoterChange(o Observation) (Step, bool) {
 //	evict 2        followers, highest ID first
 //	evict 0
 //	hand off 1→2   once, to an updated voter
+//	wait           while voter 2 leads for rollout.leaderTrial (trial.go)
 //	evict 1        now a follower
 //	evict 1001     the remaining observers
 //
@@ -65,6 +65,7 @@ func rollout(o Observation) (Step, bool) {
 	if !replaceable(o) {
 		return wait(v1alpha1.ReasonApplying, "storing revision %s", o.Revision.Name)
 	}
+	followers = withoutWayBack(o, followers, leader)
 	switch {
 	case canaryDue(o, observers):
 		return replaceObserver(o, observers)
@@ -97,10 +98,25 @@ func settle(o Observation) (Step, bool) {
 	if r := gateOneAtATime(o, members(o)); r.Reason != "" {
 		return refused(r)
 	}
+	if nothingRestarted(o) {
+		o.Want.MinReady = 0
+	}
 	if r := gatePrevious(o, members(o), member{id: noNodeID}); r.Reason != "" {
 		return refused(r)
 	}
+	for _, m := range members(o) {
+		if m.pod != nil && m.pod.Silent { // it is outdated, and the rollout has skipped it
+			return refused(settled(o, m))
+		}
+	}
 	return Step{}, false
+}
+
+// nothingRestarted reports whether the quorum is in its first deployment, or has been Ready since the last
+// restart. It then need not wait for minReadySeconds to become or stay Ready.
+func nothingRestarted(o Observation) bool {
+	crashed := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Restarts > 0 })
+	return (o.Memory.NeverReady || o.Memory.Ready) && !crashed
 }
 
 // revisionSuspect reports a member whose failure keeps the wanted revision from voter next. While one is not
@@ -160,20 +176,20 @@ func canaryDue(o Observation, outdated []member) bool {
 // allow no other eviction while it is down.
 func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
-	// Do not wait for non-voters that lack a node or quota.
+	// Do not wait for non-voters that are down for a reason other than the wanted revision.
 	others := slices.DeleteFunc(members(o), func(m member) bool {
 		joinerWithoutPod := o.joins(m) && m.pod == nil
 		withoutVote := m.observer || o.joins(m)
-		return joinerWithoutPod || (withoutVote && o.lacksCapacity(m))
+		return joinerWithoutPod || (withoutVote && o.downAnyway(m))
 	})
 	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
 		if gate.Reason != "" {
 			return refused(gate)
 		}
 	}
-	// While an observer lacks a node or quota, the observers' PDB allows no eviction, so delete the Pod
+	// While such an observer is down, the observers' PDB allows no eviction, so delete the Pod
 	// instead. That is safe, because a drain cannot evict another observer either.
-	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.lacksCapacity)
+	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.downAnyway)
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
@@ -198,6 +214,9 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 		return refused(r)
 	}
 	if o.caughtUp(next) {
+		if r := gateLeaderTrial(o, next); r.Reason != "" {
+			return refused(r)
+		}
 		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %d, a follower", next.id), true)
 	}
 	if !o.longBehind(next) {
@@ -219,6 +238,9 @@ func (o Observation) longBehind(m member) bool {
 // replaceLeader hands off leadership from the last outdated voter. A later reconcile finds that a
 // majority confirms the new leader, and restarts this voter as a follower.
 func replaceLeader(o Observation, m member) (Step, bool) {
+	if r := gateTrialInterrupted(o, m); r.Reason != "" {
+		return refused(r)
+	}
 	if r, closed := unsafe(o, m); closed {
 		return refused(r)
 	}
@@ -231,88 +253,14 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }
 
-// handOff moves leadership from m to a caught-up voter for which fits returns true.
-func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
-	heirs := successors(o, m, fits)
-	if len(heirs) == 0 {
-		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d cannot hand off yet: no updated voter is caught up and resolvable in DNS", m.id)
-	}
-	memory := Remember(o) // include a failed handoff that the status does not record yet
-	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
-		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d failed%s; retrying after a delay", m.id, handoffReason(o))
-		s.RequeueAfter = left
-		return s, ok
-	}
-	h := HandOff{
-		Leader: m.id, Epoch: o.View.Epoch, Target: heirs[0].NodeID, TargetDir: heirs[0].DirectoryID, MaxPause: o.Want.HandoffMaxPause,
-		CatchUpTimeout: o.Want.HandoffCatchUp,
-	}
-	for _, p := range heirs {
-		h.Candidates = append(h.Candidates, p.NodeID)
-	}
-	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d is handing off to member %d in epoch %d", m.id, h.Target, h.Epoch), h)
-}
-
-// dnsCacheTTL is how long a member's DNS name may still resolve to its old address. NodeLocal DNSCache
-// and many cluster resolvers cache responses for 30 seconds.
-const dnsCacheTTL = 30 * time.Second
-
-// resolvable reports whether the member's DNS name resolves to its current address everywhere. Leaders
-// of older releases know only the name, and would hand off to a member that they cannot reach.
-func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCacheTTL }
-
-// successors returns the voters that could take over leadership immediately, and for which fits
-// returns true. Those whose DNS names are up to date come first, then those with the longest log.
-func successors(o Observation, leader member, fits func(member) bool) []Progress {
-	var heirs []Progress
-	for _, m := range voterSet(o) {
-		if m.id == leader.id || !o.contributes(m) {
-			continue
-		}
-		reachable := o.View.ChangesVoters || o.resolvable(m)
-		if !m.pod.Ready || !reachable || !fits(m) {
-			continue
-		}
-		if Fault(o, m.id) != "" { // a member with a full disk may still have a Ready Pod
-			continue
-		}
-		p, _, _ := o.progress(m.id)
-		heirs = append(heirs, p)
-	}
-	fresh := func(p Progress) int {
-		if o.resolvable(member{pod: o.pod(p.NodeID)}) {
-			return 0
-		}
-		return 1
-	}
-	slices.SortStableFunc(heirs, func(a, b Progress) int {
-		return cmp.Or(cmp.Compare(fresh(a), fresh(b)), cmp.Compare(b.LogEnd, a.LogEnd))
-	})
-	return heirs
-}
-
-// handoffBackoff returns the delay after a failed handoff. It starts at 10 seconds and doubles with
-// each failure, up to 5 minutes.
-func handoffBackoff(m Memory) time.Duration {
-	const first, most = 10 * time.Second, 5 * time.Minute
-	return min(first<<min(max(m.HandoffFailures-1, 0), 10), most)
-}
-
-func handoffReason(o Observation) string {
-	if o.Handoff == nil || o.Handoff.Running || o.Handoff.Succeeded {
-		return ""
-	}
-	return parenthesis(o.Handoff.Reason)
-}
-
 // remove deletes a member's Pod so that it is recreated. If evict is true it uses the Eviction API, so
 // that a concurrent node drain cannot take a second member.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
 	acts := check(o, m)
 	if evict && (m.observer || !budgetAllowsNoEviction(o)) {
-		return do(reason, message, append(acts, EvictPod{m.pod.Name, m.pod.UID, m.id})...)
+		return do(reason, message, append(acts, EvictPod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)
 	}
-	return do(reason, message, append(acts, DeletePod{m.pod.Name, m.pod.UID, m.id})...)
+	return do(reason, message, append(acts, DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)
 }
 
 // budgetAllowsNoEviction reports whether the PDB protects every voter's Pod, as it does while a
@@ -340,30 +288,6 @@ func refused(r Refusal) (Step, bool) {
 		s.RequeueAfter = min(r.Again, pollQuiet)
 	}
 	return s, true
-}
-
-// Remember returns the Memory to store in the status for the next reconcile.
-func Remember(o Observation) Memory {
-	m := o.Memory
-	m.HibernatedRevision = hibernatedRevision(o)
-	if v := o.View; v != nil && v.Leader >= 0 && v.Epoch != m.Epoch {
-		if m.Epoch > 0 {
-			m.LeaderChanges++
-		}
-		m.Epoch, m.LastLeaderChange = v.Epoch, o.Now
-	}
-	if m.Revision != o.Revision.Name || !rolling(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipStableAfter {
-		m.Revision, m.LeaderChanges = o.Revision.Name, 0
-	}
-	if h := o.Handoff; h != nil && !h.Running && h.ID != m.LastHandoffID {
-		m.LastHandoffID, m.LastHandoffEnd = h.ID, o.Now
-		if h.Succeeded {
-			m.HandoffFailures = 0
-		} else {
-			m.HandoffFailures++
-		}
-	}
-	return m
 }
 
 // rolling reports whether any member is outdated or has not settled.

@@ -59,6 +59,13 @@ func TestRollout(t *testing.T) {
 			o: quiet(upgrade(1000, 0, 2), fresh(2), want(func(w *Want) { w.MinReady = 0 })), reason: v1alpha1.ReasonHandingOff,
 			actions: []Action{HandOff{Leader: 1, Epoch: 7, Target: 0, TargetDir: dir(0), Candidates: []int32{0, 2}, MaxPause: 250 * time.Millisecond, CatchUpTimeout: 10 * time.Second}},
 		},
+		"among equal logs, to the one that has run longest": {
+			o: quiet(upgrade(1000, 0, 2), upFor(time.Minute, 0)), reason: v1alpha1.ReasonHandingOff, actions: []Action{handOffFrom(1, 2, 0)},
+		},
+		"if both may have stale addresses, to the one that has run longer, even if it is a record behind": {
+			o: quiet(upgrade(1000, 0, 2), upFor(11*time.Second, 0), upFor(25*time.Second, 2), logEnd(99, 2)), reason: v1alpha1.ReasonHandingOff,
+			actions: []Action{handOffFrom(1, 2, 0)},
+		},
 		"a leader of an earlier release waits until they have the new one": {
 			o: quiet(upgrade(1000, 0, 2), fresh(0, 2), changesNoVoters, want(func(w *Want) { w.MinReady = 0 })), reason: v1alpha1.ReasonNoCaughtUpSuccessor,
 		},
@@ -188,6 +195,36 @@ func TestRollout(t *testing.T) {
 		},
 		"a spec that can't be rendered restarts no member": {
 			o: quiet(upgrade(), func(o *Observation) { o.Revision = Revision{Name: newRevision, Invalid: "bad"} }), reason: v1alpha1.ReasonInvalidTemplate, stalled: true,
+		},
+	})
+}
+
+// upFor makes these members ready for the given time, since their start.
+func upFor(d time.Duration, ids ...int32) change {
+	return pods(func(p *Pod) { p.Created, p.Started, p.ReadySince = now.Add(-d), now.Add(-d), now.Add(-d) }, ids...)
+}
+
+func handOffFrom(leader int32, candidates ...int32) HandOff {
+	return HandOff{
+		Leader: leader, Epoch: 7, Target: candidates[0], TargetDir: dir(candidates[0]), Candidates: candidates,
+		MaxPause: 250 * time.Millisecond, CatchUpTimeout: 10 * time.Second,
+	}
+}
+
+func TestFirstDeployment(t *testing.T) {
+	first := func(o *Observation) { o.Memory.NeverReady = true }
+	wasReady := func(o *Observation) { o.Memory.Ready = true }
+	justStarted := fresh(0, 1, 2, 1000, 1001)
+	run(t, map[string]row{
+		"it is up to date as soon as all members serve": {o: quiet(first, justStarted), reason: v1alpha1.ReasonUpToDate},
+		"and stays so":                {o: quiet(wasReady, justStarted), reason: v1alpha1.ReasonUpToDate},
+		"it waits for every observer": {o: quiet(first, justStarted, unready(1001)), reason: v1alpha1.ReasonMemberNotReady},
+		"it waits after a crash": {
+			o: quiet(first, justStarted, pods(func(p *Pod) { p.Restarts = 1 }, 2)), reason: v1alpha1.ReasonSettling,
+		},
+		"a later restart waits": {o: quiet(fresh(2)), reason: v1alpha1.ReasonSettling},
+		"so does the next restart of an update": {
+			o: quiet(first, justStarted, upgrade(1000, 2)), reason: v1alpha1.ReasonSettling,
 		},
 	})
 }

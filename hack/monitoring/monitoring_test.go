@@ -36,7 +36,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// sick holds, for each alert, metrics that should make it fire. N grows with every scrape.
+// sick holds, for each alert, metrics that should make it fire. N grows with every scrape, and N0 ten times as fast.
 const sick = `
 kraft_operator_quorum_condition{namespace="sick",name="q",type="QuorumAvailable"} 0
 kraft_operator_quorum_condition{namespace="sick",name="q",type="Stalled"} 1
@@ -70,6 +70,16 @@ quorum_corruption_age_seconds{namespace="sick",quorum="q"} 60
 quorum_data_bytes{namespace="sick",quorum="q"} 90
 quorum_data_limit_bytes{namespace="sick",quorum="q"} 100
 kafka_server_raft_metrics_current_epoch{namespace="sick",quorum="q"} N
+quorum_requests_total{namespace="sick",quorum="q",listener="CLIENT",request="Produce"} N
+quorum_client_errors_total{namespace="sick",quorum="q",error="MESSAGE_TOO_LARGE",request="Produce"} N
+quorum_requests_total{namespace="intended",quorum="q",listener="CLIENT",request="Produce"} N
+quorum_client_errors_total{namespace="intended",quorum="q",error="POLICY_VIOLATION",request="Produce"} N
+quorum_client_errors_total{namespace="intended",quorum="q",error="NOT_ENOUGH_REPLICAS",request="Produce"} N
+quorum_client_errors_total{namespace="intended",quorum="q",error="OFFSET_OUT_OF_RANGE",request="Fetch"} N
+quorum_requests_total{namespace="intended",quorum="busy",listener="CLIENT",request="Produce"} N0
+quorum_client_errors_total{namespace="intended",quorum="busy",error="INVALID_RECORD",request="Produce"} N
+kraft_operator_quorum_condition{namespace="intended",name="trial",type="Ready"} 0
+kraft_operator_quorum_condition_reason{namespace="intended",name="trial",type="Ready",status="False",reason="LeaderTrial"} 1
 quorum_readers{namespace="sick",quorum="q"} 5900
 quorum_readers_max{namespace="sick",quorum="q"} 6000
 quorum_refused_readers_total{namespace="sick",quorum="q"} N
@@ -114,7 +124,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 	var scrapes atomic.Int64
 	ill := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		dated := strings.ReplaceAll(sick, "TOMORROW", fmt.Sprint(time.Now().Add(24*time.Hour).Unix()))
-		_, _ = io.WriteString(w, strings.ReplaceAll(dated, " N\n", fmt.Sprintf(" %d\n", scrapes.Add(1))))
+		_, _ = io.WriteString(w, strings.ReplaceAll(dated, "} N", fmt.Sprintf("} %d", scrapes.Add(1))))
 	})
 	p := startPrometheus(t, program, []job{
 		{Name: "operator", HonorLabels: true, Targets: []target{{Targets: []string{operator}}}},

@@ -1,0 +1,92 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// This file chooses the leader's successor, and requests the handoff.
+
+// handOff moves leadership from m to a caught-up voter for which fits returns true.
+func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
+	heirs := successors(o, m, fits)
+	if len(heirs) == 0 {
+		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d cannot hand off yet: no updated voter is caught up and resolvable in DNS", m.id)
+	}
+	memory := Remember(o) // include a failed handoff that the status does not record yet
+	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
+		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d failed%s; retrying after a delay", m.id, handoffReason(o))
+		s.RequeueAfter = left
+		return s, ok
+	}
+	h := handOffTo(o, heirs)
+	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d is handing off to member %d in epoch %d", m.id, h.Target, h.Epoch), h)
+}
+
+// handOffTo returns the request for a handoff to the first of the successors, with the others as alternatives.
+func handOffTo(o Observation, heirs []Progress) HandOff {
+	h := HandOff{
+		Leader: o.View.Leader, Epoch: o.View.Epoch, Target: heirs[0].NodeID, TargetDir: heirs[0].DirectoryID, MaxPause: o.Want.HandoffMaxPause,
+		CatchUpTimeout: o.Want.HandoffCatchUp,
+	}
+	for _, p := range heirs {
+		h.Candidates = append(h.Candidates, p.NodeID)
+	}
+	return h
+}
+
+// dnsCacheTTL is how long a member's DNS name may still resolve to its old address. NodeLocal DNSCache
+// and many cluster resolvers cache responses for 30 seconds.
+const dnsCacheTTL = 30 * time.Second
+
+// resolvable reports whether the member's DNS name resolves to its current address everywhere. Leaders
+// of older releases know only the name, and would hand off to a member that they cannot reach.
+func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCacheTTL }
+
+// successors returns the voters that could take over leadership immediately, and for which fits
+// returns true. Those whose DNS names are most likely to be up to date come first, then those with the
+// longest log, then those that have run longest.
+func successors(o Observation, leader member, fits func(member) bool) []Progress {
+	var heirs []Progress
+	for _, m := range voterSet(o) {
+		if m.id == leader.id || !o.contributes(m) {
+			continue
+		}
+		reachable := o.View.ChangesVoters || o.resolvable(m)
+		if !m.pod.Ready || !reachable || !fits(m) {
+			continue
+		}
+		if Fault(o, m.id) != "" { // a member with a full disk may still have a Ready Pod
+			continue
+		}
+		p, _, _ := o.progress(m.id)
+		heirs = append(heirs, p)
+	}
+	uptime := func(p Progress) time.Duration { return o.uptime(o.pod(p.NodeID)) }
+	slices.SortStableFunc(heirs, func(a, b Progress) int {
+		return cmp.Or(
+			cmp.Compare(min(uptime(b), dnsCacheTTL), min(uptime(a), dnsCacheTTL)),
+			cmp.Compare(b.LogEnd, a.LogEnd),
+			cmp.Compare(uptime(b), uptime(a)),
+		)
+	})
+	return heirs
+}
+
+// handoffBackoff returns the delay after a failed handoff. It starts at 10 seconds and doubles with
+// each failure, up to 5 minutes.
+func handoffBackoff(m Memory) time.Duration {
+	const first, most = 10 * time.Second, 5 * time.Minute
+	return min(first<<min(max(m.HandoffFailures-1, 0), 10), most)
+}
+
+func handoffReason(o Observation) string {
+	if o.Handoff == nil || o.Handoff.Running || o.Handoff.Succeeded {
+		return ""
+	}
+	return parenthesis(o.Handoff.Reason)
+}

@@ -1,0 +1,35 @@
+package plan
+
+// Remember returns the Memory to store in the status for the next reconcile.
+func Remember(o Observation) Memory {
+	m := o.Memory
+	m.HibernatedRevision = hibernatedRevision(o)
+	m.StableRevision = stableRevision(o)
+	m.TrialStarted = trialStarted(o)
+	m.HandBackRequested = handBackRequested(o)
+	if v := o.View; v != nil && v.Leader >= 0 && v.Epoch != m.Epoch {
+		if m.Epoch > 0 {
+			m.LeaderChanges++
+		}
+		m.Epoch, m.LastLeaderChange = v.Epoch, o.Now
+	}
+	if m.Revision != o.Revision.Name || !rolling(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipStableAfter {
+		m.Revision, m.LeaderChanges = o.Revision.Name, 0
+	}
+	if h := o.Handoff; h != nil && !h.Running && h.ID != m.LastHandoffID {
+		m.LastHandoffID, m.LastHandoffEnd = h.ID, o.Now
+		if h.Succeeded {
+			m.HandoffFailures = 0
+		} else {
+			m.HandoffFailures++
+		}
+	}
+	return m
+}
+
+// RememberHandoff is Remember for a reconcile that has requested a handoff, whatever the result.
+func RememberHandoff(o Observation) Memory {
+	m := Remember(o)
+	m.HandBackRequested = reverting(o)
+	return m
+}

@@ -1,0 +1,162 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
+)
+
+// This file keeps a way back from a revision that starts but does not work. Only a leader handles writes, so
+// no canary tests them. The last voter on an old revision therefore keeps running while an updated voter
+// leads for rollout.leaderTrial, and a revert begins with a handoff to that voter. See ADR 44.
+
+// stableRevision returns the last revision that all voters ran under a leader, or "" if that is unknown.
+func stableRevision(o Observation) string {
+	voters := voterSet(o)
+	if len(voters) == 0 || !LeaderConfirmed(o) || slices.ContainsFunc(voters, func(m member) bool { return !m.pod.keepsRunning() }) {
+		return o.Memory.StableRevision
+	}
+	first := voters[0].pod.Revision
+	differs := slices.ContainsFunc(voters, func(m member) bool { return m.pod.Revision != first })
+	if differs && len(oldVoters(o)) > 0 { // revisions that differ only for observers count as one
+		return o.Memory.StableRevision
+	}
+	return first
+}
+
+// oldVoters returns the voters whose Pods have an old revision and are not terminating.
+func oldVoters(o Observation) []member {
+	return slices.DeleteFunc(voterSet(o), func(m member) bool { return !m.pod.stays() || !o.onOldRevision(m.pod) })
+}
+
+// reverting reports whether the spec has returned to the stable revision, and a voter still has another one.
+func reverting(o Observation) bool {
+	if len(oldVoters(o)) == 0 {
+		return false
+	}
+	stable := stableRevision(o)
+	return stable != "" && (stable == o.Revision.Name || slices.Contains(o.Revision.VotersAlike, stable))
+}
+
+// handBack begins a revert with a handoff to a voter that runs the stable revision. It skips the gates,
+// because it restarts nothing, and the leader may be rejecting every write. It is tried only once, so
+// that a leader that cannot hand off does not hold up the revert.
+func handBack(o Observation) (Step, bool) {
+	if !reverting(o) || !LeaderConfirmed(o) || o.recovering() != nil {
+		return Step{}, false
+	}
+	leader := member{id: o.View.Leader, pod: o.pod(o.View.Leader)}
+	if leader.pod == nil || !o.onOldRevision(leader.pod) {
+		return Step{}, false
+	}
+	if o.handoffRunning() {
+		return refused(gateOneAtATime(o, nil))
+	}
+	heirs := successors(o, leader, func(m member) bool { return !o.onOldRevision(m.pod) })
+	if len(heirs) == 0 || handBackRequested(o) {
+		return Step{}, false
+	}
+	h := handOffTo(o, heirs)
+	message := fmt.Sprintf("the spec was reverted: leader %d is handing back to member %d in epoch %d", h.Leader, h.Target, h.Epoch)
+	return do(v1alpha1.ReasonHandingOff, message, h)
+}
+
+// handBackRequested reports whether the current revert has had its one attempt.
+func handBackRequested(o Observation) bool {
+	return o.Memory.HandBackRequested && o.Memory.Revision == o.Revision.Name && reverting(o)
+}
+
+// heldVoter returns the voter that the trial keeps: the last one on an old revision. It returns nil if there is
+// none, or if this update has no trial.
+func heldVoter(o Observation) *member {
+	if o.Want.LeaderTrial <= 0 {
+		return nil
+	}
+	old := oldVoters(o)
+	if len(old) != 1 || len(voterSet(o)) == 1 || reverting(o) {
+		return nil
+	}
+	return &old[0]
+}
+
+// gateLeaderTrial requires that an updated voter has led for rollout.leaderTrial before the last old voter is
+// restarted. Each election starts the trial again.
+func gateLeaderTrial(o Observation, next member) Refusal {
+	held := heldVoter(o)
+	if held == nil || held.id != next.id || Fault(o, next.id) != "" { // a voter with a full disk could not take over
+		return Refusal{}
+	}
+	// The status stores whole seconds. Round up, so that the trial is never too short, and its end stays the same.
+	start := Remember(o).LastLeaderChange.Truncate(time.Second).Add(time.Second)
+	end := start.Add(o.Want.LeaderTrial)
+	if !o.Now.Before(end) {
+		return Refusal{}
+	}
+	return Refusal{
+		Reason: v1alpha1.ReasonLeaderTrial, Again: end.Sub(o.Now),
+		Message: fmt.Sprintf("%s leads with the new revision, on trial until %s. %s keeps revision %s until then. To go back, revert the spec",
+			PodName(o.Want.Name, o.View.Leader), end.UTC().Format(time.RFC3339), next.pod.Name, next.pod.Revision),
+	}
+}
+
+// gateTrialInterrupted stops an update whose old voter leads again. A user may have moved leadership away from
+// a bad revision, and the operator must not undo that. Without an explicit rollout.leaderTrial, no user is
+// expected to be watching, so the operator hands off again.
+func gateTrialInterrupted(o Observation, leader member) Refusal {
+	if !o.Want.LeaderTrialSet || !trialStarted(o) {
+		return Refusal{}
+	}
+	if held := heldVoter(o); held == nil || held.id != leader.id {
+		return Refusal{}
+	}
+	return Refusal{
+		Reason: v1alpha1.ReasonLeaderTrialInterrupted, Stalled: true, Again: pollQuiet,
+		Message: fmt.Sprintf("%s, the last voter on revision %s, became the leader again during the trial of the new revision. "+
+			"To go back, revert the spec. To start the trial again, run: %s",
+			leader.pod.Name, leader.pod.Revision, shellquote.Command("kubectl quorum handoff -n %s %s", o.Want.Namespace, o.Want.Name)),
+	}
+}
+
+// trialStarted reports whether an updated voter has led since only one old voter is left.
+func trialStarted(o Observation) bool {
+	sameUpdate := o.Memory.Revision == o.Revision.Name
+	held := heldVoter(o)
+	switch {
+	case held == nil:
+		return false
+	case !sameUpdate: // the leader or the handoff may be left over from the previous update
+		return o.updatedVoterLeads()
+	}
+	// A successor that fails at once may have lost leadership before the operator saw it lead.
+	h := o.Handoff
+	justHandedOff := h != nil && !h.Running && h.Succeeded && h.From == held.id && h.ID != o.Memory.LastHandoffID
+	return o.Memory.TrialStarted || o.updatedVoterLeads() || justHandedOff
+}
+
+func (o Observation) updatedVoterLeads() bool {
+	if o.View == nil {
+		return false
+	}
+	leader := o.pod(o.View.Leader)
+	return leader.stays() && !o.onOldRevision(leader)
+}
+
+// withoutWayBack returns the outdated followers without the last voter on the stable revision, if another voter
+// can go first. That matters when a user corrects a bad revision with a third one: the voter that the
+// trial keeps should run the revision that is known to work.
+func withoutWayBack(o Observation, followers []member, outdatedLeader *member) []member {
+	stable := stableRevision(o)
+	onStable := slices.DeleteFunc(oldVoters(o), func(m member) bool { return m.pod.Revision != stable })
+	if len(onStable) != 1 || !o.contributes(onStable[0]) || !onStable[0].pod.Ready {
+		return followers
+	}
+	others := slices.DeleteFunc(slices.Clone(followers), func(m member) bool { return m.id == onStable[0].id })
+	oldLeaderCanGo := outdatedLeader != nil && o.onOldRevision(outdatedLeader.pod) && revisionProven(o)
+	if len(others) == 0 && !oldLeaderCanGo {
+		return followers
+	}
+	return others
+}

@@ -1,0 +1,111 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// This file checks the leader trial and reverts in every reconcile of the model. It uses the model's own state,
+// not the planner's functions or its Memory.
+
+// updateState is what the operator can know about the current update.
+type updateState struct {
+	stable           string // the last revision that all voters ran under a leader
+	revision         string // the wanted revision, to which the next fields refer
+	trialSeen        bool   // a step has reported the trial
+	handoffRequested bool
+}
+
+// disruption returns the step's disruptive action, or nil.
+func disruption(s Step) Action {
+	if i := slices.IndexFunc(s.Actions, Disruptive); i >= 0 {
+		return s.Actions[i]
+	}
+	return nil
+}
+
+// stopped returns the member whose Pod the action removes.
+func stopped(a Action) (id int32, ok bool) {
+	switch a := a.(type) {
+	case EvictPod:
+		return a.NodeID, true
+	case DeletePod:
+		return a.NodeID, true
+	default:
+		return 0, false
+	}
+}
+
+func (m *model) checkUpdate(o Observation, s Step) {
+	var old []int32
+	running := map[string]int{}
+	for _, e := range m.voters() {
+		p := m.pods[e.id]
+		if p == nil || p.Terminating {
+			continue
+		}
+		if p.Revision != m.revision {
+			old = append(old, e.id)
+		}
+		if p.Running {
+			running[p.Revision]++
+		}
+	}
+	u := &m.update
+	if statusLost := o.Memory.Revision == ""; statusLost {
+		*u = updateState{}
+	}
+	if u.revision != m.revision || len(old) == 0 {
+		*u = updateState{stable: u.stable, revision: m.revision}
+	}
+	u.trialSeen = (u.trialSeen && len(old) == 1) || s.Reason == v1alpha1.ReasonLeaderTrial
+	if !LeaderConfirmed(o) {
+		return
+	}
+	for revision, n := range running {
+		if n == len(m.voters()) {
+			u.stable = revision
+		}
+	}
+	if u.stable == m.revision {
+		m.checkRevert(s, old)
+	} else if len(old) == 1 && len(m.voters()) > 1 {
+		m.checkTrial(s, old[0])
+	}
+}
+
+// couldLead reports whether a voter is caught up, and able to take over.
+func (m *model) couldLead(id int32) bool {
+	p := m.pods[id]
+	return m.isVoter(id) && p.Ready && !p.Terminating && p.caughtUp.Equal(m.now) && !m.claimOf(id).full
+}
+
+func (m *model) checkTrial(s Step, held int32) {
+	id, stops := stopped(disruption(s))
+	led := m.now.Sub(m.electedAt)
+	if stops && id == held && m.couldLead(held) && led < m.want.LeaderTrial {
+		m.fail("the last old voter %d is restarted when leader %d has led for %s, before its trial has ended\n%s", held, m.leader, led, m)
+	}
+	if m.want.LeaderTrialSet && m.update.trialSeen && m.leader == held && is[HandOff](disruption(s)) {
+		m.fail("the operator hands off again after an interrupted trial\n%s", m)
+	}
+}
+
+func (m *model) checkRevert(s Step, old []int32) {
+	if s.Reason == v1alpha1.ReasonLeaderTrial || s.Reason == v1alpha1.ReasonLeaderTrialInterrupted {
+		m.fail("a revert has a trial\n%s", m)
+	}
+	if !slices.Contains(old, m.leader) {
+		return
+	}
+	id, stops := stopped(disruption(s))
+	restarts := stops && !m.claimOf(id).Parked
+	wayBack := slices.ContainsFunc(m.voters(), func(e entry) bool { return m.couldLead(e.id) && !slices.Contains(old, e.id) })
+	if restarts && wayBack && !m.update.handoffRequested {
+		m.fail("a revert does not hand back before it restarts member %d\n%s", id, m)
+	}
+	if s.Reason == v1alpha1.ReasonHandingOff && is[HandOff](disruption(s)) && m.update.handoffRequested && len(old) > 1 && len(m.voters()) == m.wanted() {
+		m.fail("a revert hands back twice\n%s", m)
+	}
+}
