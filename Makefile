@@ -264,6 +264,7 @@ e2e: ## Test real processes and Pods with kills, power failures, lost disks, upg
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
 	@hack/demo/run --faults
 	@hack/demo/run --volumes
+	@hack/demo/run --updates
 	@hack/demo/upgrade
 	@hack/release/try
 

@@ -139,22 +139,12 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	file := filepath.Join("/var/lib/localkube", pod.Spec.NodeName+".pid")
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	box, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
-	}
 	reconnect, err := d.dropPackets(ctx, pod.Status.PodIP)
 	if err != nil {
 		return "", err
 	}
 	defer reconnect()
-	d.printf("   $ kill -KILL %d   # %s, with all its pods", box, pod.Spec.NodeName)
-	if err := syscall.Kill(box, syscall.SIGKILL); err != nil {
+	if err := d.killNode(pod.Spec.NodeName); err != nil {
 		return "", err
 	}
 	d.load.Mark()
@@ -164,9 +154,8 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	gap := d.load.LongestGap()
 	d.printf("     appends resumed after %d ms, without the node", gap.Milliseconds())
 	reconnect()
-	d.printf("   $ hack/localkube/up")
-	if out, err := exec.CommandContext(ctx, "hack/localkube/up").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("hack/localkube/up: %w: %s", err, out)
+	if err := d.restartNodes(ctx); err != nil {
+		return "", err
 	}
 	var after *v1alpha1.MetadataQuorum
 	if err := d.wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
@@ -189,6 +178,30 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	}
 	return fmt.Sprintf("%s failed with the leader; epoch %d → %d, gap %d ms; all are back", pod.Spec.NodeName, epoch, after.Status.Leader.Epoch,
 		gap.Milliseconds()), nil
+}
+
+// killNode kills a node of hack/localkube, with its kubelet and Pods.
+func (d *demo) killNode(node string) error {
+	file := filepath.Join("/var/lib/localkube", node+".pid")
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	box, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	d.printf("   $ kill -KILL %d   # %s, with all its pods", box, node)
+	return syscall.Kill(box, syscall.SIGKILL)
+}
+
+// restartNodes starts the nodes that killNode has killed.
+func (d *demo) restartNodes(ctx context.Context) error {
+	d.printf("   $ hack/localkube/up")
+	if out, err := exec.CommandContext(ctx, "hack/localkube/up").CombinedOutput(); err != nil {
+		return fmt.Errorf("hack/localkube/up: %w: %s", err, out)
+	}
+	return nil
 }
 
 // dropPackets makes an address of the cluster's network silent, as a machine without power is. A kill alone would

@@ -63,6 +63,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	simulated := flags.Bool("embedded", false, "start an API server from KUBEBUILDER_ASSETS, and simulate the Pods")
 	faultStory := flags.Bool("faults", false, "instead, inject faults")
 	volumeStory := flags.Bool("volumes", false, "instead, start quorums on missing, scarce and retained volumes")
+	updateStory := flags.Bool("updates", false, "instead, revert a bad revision, and update a quorum that has lost an observer's node")
 	timeFiles := flags.Bool("files", false, "instead, measure the time from a write to a file, beside a mounted ConfigMap")
 	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
 	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
@@ -88,6 +89,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		steps, title = faults, "e2e"
 	case *volumeStory:
 		steps, title = volumes, "volumes"
+	case *updateStory:
+		steps, title = updates, "updates"
 	case *timeFiles:
 		steps, title = fileBenchmark, "files"
 	case *oldRelease != "":
@@ -100,7 +103,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer d.close()
-	d.eager = !*faultStory && !*volumeStory
+	d.eager = !*faultStory && !*volumeStory && !*updateStory
 
 	if err := d.perform(ctx, title, steps); err != nil {
 		return err

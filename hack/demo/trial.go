@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// updates lists the steps of `make e2e` that are about rolling updates that meet a problem. This file has the bad
+// revision, and deadnode.go the observer on a failed node.
+var updates = []step{
+	{"install the operator", (*demo).install},
+	{"a quorum forms, and an observer gets its own node", (*demo).formBesideSpareNode},
+	{"a revision rejects writes, and is reverted", (*demo).revertBadRevision},
+	{"upgrade with an observer on a dead node", (*demo).upgradeWithDeadObserver},
+	{"scale down with an observer on a dead node", (*demo).scaleDownDeadObserver},
+	{"read everything back", (*demo).readBack},
+}
+
+// revertBadRevision rolls out a valid setting under which the leader rejects the client's writes. The alert must notice
+// that during the trial, and a revert must end it before any member restarts.
+func (d *demo) revertBadRevision(ctx context.Context) (string, error) {
+	good, err := d.settled(ctx, time.Minute)
+	if err != nil {
+		return "", err
+	}
+	writer, err := d.startLargeWriter(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer writer.stop()
+	if _, err := d.awaitWrite(ctx, writer, nil); err != nil {
+		return "", err
+	}
+	if err := d.patch(ctx, `{"spec":{"config":{"message.max.bytes":1024},"rollout":{"leaderTrial":"10m"}}}`); err != nil {
+		return "", err
+	}
+	if err := d.awaitMessage(ctx, "on trial until"); err != nil {
+		return "", err
+	}
+	if _, err := d.awaitWrite(ctx, writer, kerr.MessageTooLarge); err != nil {
+		return "", err
+	}
+	if err := d.awaitAlertExpression(ctx, "KraftAppendsRejected"); err != nil {
+		return "", err
+	}
+	before, err := d.processes(ctx)
+	if err != nil {
+		return "", err
+	}
+	reverted := time.Now()
+	if err := d.patch(ctx, `{"spec":{"config":null}}`); err != nil {
+		return "", err
+	}
+	written, err := d.awaitWrite(ctx, writer, nil)
+	if err != nil {
+		return "", err
+	}
+	if after, err := d.processes(ctx); err != nil || !maps.Equal(before, after) {
+		return "", errors.Join(err, fmt.Errorf("a member restarted before writes succeeded: the containers were %v, and are %v", before, after))
+	}
+	after, err := d.settled(ctx, 5*time.Minute) // less than the trial, which a revert must not have
+	if err != nil {
+		return "", err
+	}
+	if l := after.Status.Leader; l.NodeID != good.Status.Leader.NodeID || l.Epoch != good.Status.Leader.Epoch+2 {
+		return "", fmt.Errorf("the leader is %+v, want %+v after two handoffs", *l, *good.Status.Leader)
+	}
+	if _, failure := writer.state(); failure != nil {
+		return "", fmt.Errorf("a write failed after the revert: %w", failure)
+	}
+	result := fmt.Sprintf("the alert's expression became true; the first write succeeded %d ms after the revert, before any member restarted",
+		written.Sub(reverted).Milliseconds())
+	return result, d.patch(ctx, `{"spec":{"rollout":{"leaderTrial":null}}}`)
+}
+
+// processes returns the ID of each member's running container, also in Pods that are terminating.
+func (d *demo) processes(ctx context.Context) (map[string]string, error) {
+	var pods corev1.PodList
+	if err := d.kube.List(ctx, &pods, client.InNamespace(d.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: d.name}); err != nil {
+		return nil, err
+	}
+	running := map[string]string{}
+	for _, p := range pods.Items {
+		for _, c := range p.Status.ContainerStatuses {
+			if c.State.Running != nil {
+				running[p.Name] = c.ContainerID
+			}
+		}
+	}
+	return running, nil
+}
+
+// largeWriter writes one 4 KB value after another.
+type largeWriter struct {
+	stop func()
+
+	mu      sync.Mutex
+	failure error     // of the last write
+	since   time.Time // when writes began to succeed or to fail; zero before the first
+}
+
+func (d *demo) startLargeWriter(ctx context.Context) (*largeWriter, error) {
+	connection, err := d.login(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, err := kafkaClient(connection, kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0))
+	if err != nil {
+		return nil, err
+	}
+	value := make([]byte, 4096)
+	rand.Read(value) // so that it does not compress
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	w := &largeWriter{stop: func() {
+		cancel()
+		c.Close()
+		group.Wait()
+	}}
+	group.Go(func() {
+		for ctx.Err() == nil {
+			w.record(c.ProduceSync(ctx, &kgo.Record{Key: []byte("large"), Value: value}).FirstErr())
+			time.Sleep(d.pause)
+		}
+	})
+	return w, nil
+}
+
+func (w *largeWriter) record(failure error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.since.IsZero() || (failure == nil) != (w.failure == nil) {
+		w.since = time.Now()
+	}
+	w.failure = failure
+}
+
+func (w *largeWriter) state() (since time.Time, failure error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.since, w.failure
+}
+
+// awaitWrite waits until a write has this result, and returns when writes began to succeed or to fail.
+func (d *demo) awaitWrite(ctx context.Context, w *largeWriter, want error) (time.Time, error) {
+	var since time.Time
+	err := d.wait(ctx, time.Minute, func(context.Context) (string, error) {
+		var got error
+		since, got = w.state()
+		if since.IsZero() || !errors.Is(got, want) {
+			return fmt.Sprintf("a write with the error %v; the last had %v", want, got), nil
+		}
+		return "", nil
+	})
+	return since, err
+}
