@@ -175,6 +175,7 @@ func (s *session) expire(m *member, idle *idleConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if slices.Contains(m.idle, idle) && s.needsSpares(m) && len(m.idle) <= sparesPerVoter {
+		s.watchSpare(m, idle.conn)
 		idle.timer.Reset(keepIdleFor)
 		return
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // session is what the Tables of one Client share: the topology, the connections that are not in use, and one search for the
-// leader. A Log has a session of its own. See docs/adr/0032.
+// leader. A Log has a session of its own. See ADR 32.
 //
 //	session.go   the topology, and the lifetime of a session
 //	pool.go      idle connections, and the callers that wait for one
@@ -22,6 +22,7 @@ import (
 //	lookup.go    the search for the leader
 //	failover.go  requests that get no response
 //	spares.go    a writer's connections to the other voters
+//	trouble.go   the errors that explain a timeout
 //
 // Invariants:
 //   - A connection that is being opened belongs to the session. A caller that gives up does not close it.
