@@ -482,7 +482,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 			says string
 			args []string
 		}{
-			{"quorum: no member responds: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
+			{": is a CONTROLLER listener: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
 			{"quorum: no member responds: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
 			{": is a CLIENT listener: use the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
 		} {

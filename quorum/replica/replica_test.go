@@ -387,6 +387,32 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
+// Until a record of the new epoch is committed, a follower's log may end with records that the new leader lacks.
+func TestFollowerTellsWhereAnEpochEndedOnceTheNextHasCommitted(t *testing.T) {
+	d := newDriver(t, 3)
+	ask := func(anyMember bool) EpochEndResult {
+		e := EpochEnd{ID: d.id(), LeaderEpoch: 7, Epoch: 6, AnyMember: anyMember}
+		d.step(e)
+		return answer[EpochEndResult](d, e.ID)
+	}
+	d.respond(d.follow(6), 6, slices.Concat(logged(t, 0, 6, 6)...), 2)
+	fetch := d.follow(7)
+	if got := ask(true); got.Error != raft.OffsetNotAvailable {
+		t.Errorf("without a record of epoch 7: %+v, want OFFSET_NOT_AVAILABLE", got)
+	}
+	d.respond(fetch, 7, logged(t, 2, 7)[0], 2)
+	if got := ask(true); got.Error != raft.OffsetNotAvailable {
+		t.Errorf("before that record is committed: %+v, want OFFSET_NOT_AVAILABLE", got)
+	}
+	d.respond(d.fetch(), 7, nil, 3)
+	if got := ask(true); got.Error != raft.NoError || got.Epoch != 6 || got.End != 2 {
+		t.Errorf("after the commit: %+v, want epoch 6 to end at offset 2", got)
+	}
+	if got := ask(false); got.Error != raft.NotLeaderOrFollower {
+		t.Errorf("for a Kafka client: %+v, want NOT_LEADER_OR_FOLLOWER", got)
+	}
+}
+
 // After a restart, committed records are served even before there is a leader. Clients wait for later
 // offsets.
 func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
