@@ -169,13 +169,23 @@ func TestCallersDoNotWaitForThePollToEnd(t *testing.T) {
 		}
 		promptly("a write", func() { write(t, table, "flags/n=1") })
 		time.Sleep(10 * time.Millisecond)
-		// These keys share a bucket of state.RecentWrites, so the leader takes a write of one for a write of the other.
-		write(t, writer, "other/14260=v")
+		// About 30 of these keys share a bucket of state.RecentWrites with one that the transaction reads, so the leader takes
+		// a write of one for a write of the other.
+		const keys = 3000
+		var others []string
+		for i := range keys {
+			others = append(others, fmt.Sprint("other/", i, "=v"))
+		}
+		write(t, writer, others...)
 		promptly("an update that a hash collision rejects", func() {
 			runs := 0
-			_, err := table.Update(t.Context(), "flags/8983", func([]byte, bool) ([]byte, error) {
+			_, err := table.Txn(t.Context(), func(tx *client.Tx) error {
 				runs++
-				return nil, nil
+				for i := range keys {
+					tx.Get(fmt.Sprint("flags/", i))
+				}
+				tx.Put("flags/n", nil)
+				return nil
 			})
 			if err != nil || runs != 2 {
 				t.Errorf("%d runs: %v", runs, err)

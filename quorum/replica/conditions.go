@@ -19,7 +19,7 @@ func (r *Replica) admit(e Produce) bool {
 		r.rejectProduce(e.ID, raft.NotLeaderOrFollower, "")
 		return false
 	}
-	err := r.writes.Check(e.Batch.conditions, r.log.End())
+	err := r.writes.Check(e.Batch.conditions, e.Batch.hash, r.log.End())
 	if err == nil {
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
 // checkBatch builds and checks a batch. Each record is KEY, KEY@SINCE or KEY@SINCE+OTHER-KEY; an empty SINCE omits its header.
@@ -32,7 +33,7 @@ func checkBatch(t testing.TB, codec record.Codec, producer int64, records ...str
 	if err != nil {
 		t.Fatal(err)
 	}
-	return CheckProduce(raw, record.Keyed, 1<<20)
+	return CheckProduce(raw, record.Keyed, 1<<20, state.RepeatableHash)
 }
 
 func (d *driver) write(producer int64, records ...string) raft.RequestID {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -103,7 +104,7 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch, err := CheckProduce(raw, record.Keyed, 1<<20)
+	batch, err := CheckProduce(raw, record.Keyed, 1<<20, state.RepeatableHash)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,17 +19,19 @@ type ClientBatch struct {
 
 	keys       []state.KeyHash // the hash of each record's key, for checking conditional writes
 	conditions []record.Condition
+	hash       state.Hasher
 }
 
 // CheckProduce validates the records of a Produce request. Call it on the goroutine that received the
 // request, because decompression may be slow. maxBytes limits the batch size. Any error is a
-// *record.Rejection. The result keeps raw, whose header it may correct. Each visit function is called for every record.
-func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(record.Record)) (ClientBatch, error) {
+// *record.Rejection. The result keeps raw, whose header it may correct. All batches of a Replica need the same hash.
+// Each visit function is called for every record.
+func CheckProduce(raw []byte, mode record.Mode, maxBytes int, hash state.Hasher, visit ...func(record.Record)) (ClientBatch, error) {
 	if len(raw) > maxBytes {
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d",
 			len(raw), maxBytes)}
 	}
-	var c ClientBatch
+	c := ClientBatch{hash: hash}
 	// Preallocate the key hashes. The header's record count is not verified yet, so cap it by the batch's
 	// size.
 	if h, err := record.ParseHeader(raw); err == nil {
@@ -37,7 +39,7 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(reco
 	}
 	conditional := false
 	b, err := record.CheckProduce(raw, mode, func(r record.Record) {
-		c.keys = append(c.keys, state.HashKey(r.Key))
+		c.keys = append(c.keys, hash(r.Key))
 		c.hasValues = c.hasValues || r.Value != nil
 		conditional = conditional || r.IsConditional()
 		for _, f := range visit {

@@ -206,7 +206,7 @@ func (d *driver) checked(b *record.Builder) ClientBatch {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	c, err := CheckProduce(raw, record.Keyed, 1<<20)
+	c, err := CheckProduce(raw, record.Keyed, 1<<20, state.RepeatableHash)
 	if err != nil {
 		d.t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -93,7 +94,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	}
 	keys := access.KeyCheckFor(r.conn)
 	s.checks <- struct{}{}
-	batch, err := replica.CheckProduce(p.Records, s.topicMode(), s.cfg.MaxBatchBytes, keys.Visit)
+	batch, err := replica.CheckProduce(p.Records, s.topicMode(), s.cfg.MaxBatchBytes, state.SeededHash, keys.Visit)
 	<-s.checks
 	if why := s.access.RefuseBatch(r.conn, &keys); why != "" {
 		r.errors = nil // a denial, as in deny

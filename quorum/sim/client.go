@@ -10,6 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
 // client behaves like an ordinary Kafka client. It finds the leader, appends with a producer id, and
@@ -190,7 +191,7 @@ func (c *client) sendAppend(op *appendOp) {
 	if b := c.w.plant; b != nil && b.clientBatch != nil {
 		raw = b.clientBatch(raw)
 	}
-	batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize)
+	batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize, state.RepeatableHash)
 	if err != nil {
 		panic(err)
 	}

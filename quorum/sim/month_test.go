@@ -10,6 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
@@ -68,7 +69,7 @@ func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize)
+		batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize, state.RepeatableHash)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
 // TestObserversCostNoLatency commits the same appends with no observers and with a hundred. In
@@ -55,7 +56,7 @@ func commitLatencies(t *testing.T, seed uint64, observers int) []time.Duration {
 		if err != nil {
 			t.Fatal(err)
 		}
-		batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize)
+		batch, err := replica.CheckProduce(raw, record.Keyed, record.MaxSize, state.RepeatableHash)
 		if err != nil {
 			t.Fatal(err)
 		}

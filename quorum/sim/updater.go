@@ -12,6 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
 // updater is a client that changes account balances, each stored under one key, with conditional
@@ -127,7 +128,7 @@ func (u *updater) build(op *appendOp) {
 }
 
 func (u *updater) send(op *appendOp) {
-	batch, err := replica.CheckProduce(slices.Clone(op.raw), record.Keyed, record.MaxSize)
+	batch, err := replica.CheckProduce(slices.Clone(op.raw), record.Keyed, record.MaxSize, state.RepeatableHash)
 	if err != nil {
 		panic(err)
 	}

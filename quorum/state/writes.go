@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/crc32"
+	"hash/maphash"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -11,10 +12,20 @@ import (
 // KeyHash identifies a key in RecentWrites.
 type KeyHash uint32
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// Hasher hashes a record's key. All hashes that one RecentWrites sees must come from the same Hasher.
+type Hasher func(key []byte) KeyHash
 
-// HashKey hashes a record's key. It has no random seed, so that a simulation is repeatable.
-func HashKey(key []byte) KeyHash { return KeyHash(crc32.Checksum(key, castagnoli)) }
+// seed stays the same through elections, because batches are hashed before they queue, and can stay queued through one.
+var seed = maphash.MakeSeed()
+
+// SeededHash is the Hasher of a member. Its seed differs for each process, so no two keys collide on every quorum, and
+// a user cannot compute keys that collide with those of another.
+func SeededHash(key []byte) KeyHash { return KeyHash(maphash.Bytes(seed, key)) }
+
+// RepeatableHash is the Hasher of a simulation.
+func RepeatableHash(key []byte) KeyHash {
+	return KeyHash(crc32.Checksum(key, crc32.MakeTable(crc32.Castagnoli)))
+}
 
 // defaultBuckets is the default number of buckets in RecentWrites. At 12 bytes each, they take 3 MiB.
 const defaultBuckets = 1 << 18
@@ -81,9 +92,9 @@ func (w *RecentWrites) Dropped(keys []KeyHash) {
 }
 
 // Check returns an error for the first condition that may not hold. Only a leader may call it. logEnd is the end of its log.
-func (w *RecentWrites) Check(conditions []record.Condition, logEnd int64) error {
+func (w *RecentWrites) Check(conditions []record.Condition, hash Hasher, logEnd int64) error {
 	for _, c := range conditions {
-		b := w.bucket(HashKey(c.Key))
+		b := w.bucket(hash(c.Key))
 		switch {
 		case c.Since > logEnd:
 			return fmt.Errorf("condition failed for key %.100q: offset %d is beyond the end of the log", c.Key, c.Since)

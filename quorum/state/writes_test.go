@@ -1,6 +1,7 @@
 package state
 
 import (
+	"hash/maphash"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -8,8 +9,10 @@ import (
 
 func TestElectionForgetsTruncatedWritesButNotHeldOnes(t *testing.T) {
 	w := NewRecentWrites(0)
-	truncated, held := []KeyHash{HashKey([]byte("truncated"))}, []KeyHash{HashKey([]byte("held"))}
-	accepts := func(key string) bool { return w.Check([]record.Condition{{Key: []byte(key), Since: 5}}, 20) == nil }
+	truncated, held := []KeyHash{SeededHash([]byte("truncated"))}, []KeyHash{SeededHash([]byte("held"))}
+	accepts := func(key string) bool {
+		return w.Check([]record.Condition{{Key: []byte(key), Since: 5}}, SeededHash, 20) == nil
+	}
 	w.BecameLeader(5)
 	w.Proposed(truncated)
 	w.Appended(truncated, 10)
@@ -23,5 +26,23 @@ func TestElectionForgetsTruncatedWritesButNotHeldOnes(t *testing.T) {
 	}
 	if w.Dropped(held); !accepts("held") {
 		t.Error("a dropped proposal fails the condition")
+	}
+}
+
+// These keys have the same CRC-32C below 2^18, so an unseeded hash lets the one block the other on every quorum.
+func TestKeysThatCollideInOneProcessDoNotInOthers(t *testing.T) {
+	defer func(own maphash.Seed) { seed = own }(seed)
+	collisions := 0
+	for range 10 {
+		seed = maphash.MakeSeed()
+		w := NewRecentWrites(0)
+		w.BecameLeader(0)
+		w.Proposed([]KeyHash{SeededHash([]byte("flags/159933"))})
+		if w.Check([]record.Condition{{Key: []byte("routes/..apply")}}, SeededHash, 0) != nil {
+			collisions++
+		}
+	}
+	if collisions > 1 {
+		t.Errorf("the keys collide in %d of 10 processes", collisions)
 	}
 }
