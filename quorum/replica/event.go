@@ -36,6 +36,7 @@ type (
 		ID      raft.RequestID
 		Batch   ClientBatch
 		Timeout time.Duration // 0: no timeout
+		Author  any           // if not nil, Output.Writes reports what becomes of the batch
 	}
 
 	// InitProducer asks the leader for a producer id. The response is an InitProducerResult.

@@ -10,8 +10,9 @@ import (
 type Output struct {
 	Answers []Answer
 	Sends   []raft.Send
-	Flush   *Flush // run it concurrently, then report Flushed
-	Jobs    []*Job // run each concurrently, then report Done
+	Writes  []Write // for the audit log; valid also with Fatal
+	Flush   *Flush  // run it concurrently, then report Flushed
+	Jobs    []*Job  // run each concurrently, then report Done
 	// WriteCommitted asks the driver to call Dir().WriteCommitted concurrently, which stores the high
 	// watermark on disk.
 	WriteCommitted bool
@@ -20,6 +21,15 @@ type Output struct {
 	// Fatal means that the process must exit. The driver ignores the rest of this Output and does not use
 	// the Replica again.
 	Fatal *raft.Fatal
+}
+
+// Write reports that a batch with an Author was appended, and later again that it was committed. The second report is missing
+// if the leadership ends first. Timeouts of the request change nothing, and a duplicate is never reported.
+type Write struct {
+	Author     any
+	BaseOffset int64
+	Epoch      raft.Epoch
+	Committed  bool
 }
 
 // Answer completes a request. Result is one of the result types below, raft.HandoffAccepted, raft.ChangeVotersResult,

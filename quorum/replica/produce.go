@@ -65,6 +65,7 @@ type proposal struct {
 	producerID int64                // whose state to update with the result; NoProducer if none
 	waiting    []waiting            // the first request and its retries; empty once they have timed out
 	done       func(raft.ErrorCode) // set only for group records, which have no waiting request
+	write      Write                // without an Author, it is not reported
 }
 
 // waiting is a Produce request that waits for the result of a proposal, with the time at which it
@@ -106,7 +107,9 @@ func (r *Replica) produce(e Produce) {
 			return
 		}
 		r.writes.Proposed(e.Batch.keys)
-		r.proposals[e.ID] = &proposal{bytes: e.Batch.bytes, keys: e.Batch.keys, producerID: e.Batch.producer.ProducerID, waiting: []waiting{w}}
+		r.proposals[e.ID] = &proposal{
+			bytes: e.Batch.bytes, keys: e.Batch.keys, producerID: e.Batch.producer.ProducerID, waiting: []waiting{w}, write: Write{Author: e.Author},
+		}
 		r.producers.Propose(e.ID, e.Batch.producer)
 		r.feed(raft.Propose{ID: e.ID, Records: e.Batch.records, Bytes: len(e.Batch.bytes)})
 	}
@@ -123,12 +126,20 @@ func (r *Replica) proposed(id raft.RequestID, result raft.ProposeResult) {
 	}
 	if result.Error == raft.NoError {
 		r.producers.Drop(id, p.producerID)
+		p.write.Committed = true
+		r.reportWrite(p.write)
 	} else {
 		r.producers.Refused(r.now, id, p.producerID)
 	}
 	answer := ProduceResult{Header: result.Header, BaseOffset: result.BaseOffset, LogStart: r.topicStart(), NotAppended: p.bytes != nil}
 	for _, w := range p.waiting {
 		r.answer(w.id, answer)
+	}
+}
+
+func (r *Replica) reportWrite(w Write) {
+	if w.Author != nil {
+		r.out.Writes = append(r.out.Writes, w)
 	}
 }
 

@@ -389,6 +389,8 @@ func (r *Replica) bytesOf(a raft.Append) []byte {
 	r.writes.Appended(p.keys, a.Base)
 	p.bytes, p.keys = nil, nil
 	record.Stamp(raw, a.Base, a.Epoch)
+	p.write.BaseOffset, p.write.Epoch = a.Base, a.Epoch
+	r.reportWrite(p.write)
 	return raw
 }
 

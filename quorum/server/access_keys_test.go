@@ -3,14 +3,17 @@ package server
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 func TestWritePrefixConfinesAUser(t *testing.T) {
@@ -90,9 +93,52 @@ func TestAuditLogNamesTheAuthorOfAnOffset(t *testing.T) {
 			}
 			synctest.Wait()
 			lines := m.logs.with(fmt.Sprintf("offset=%d records=2", first.Offset))
-			if len(lines) != 1 || !strings.Contains(lines[0], `"Committed a write" user=user:`+user) || strings.Contains(lines[0], "hidden") {
-				t.Errorf("logged %q, want one line with the user %s and no key", lines, user)
+			if len(lines) != 2 || !strings.Contains(lines[1], `"Committed a write" user=user:`+user) || strings.Contains(lines[0]+lines[1], "hidden") {
+				t.Errorf("logged %q, want the append and the commit with the user %s and no key", lines, user)
 			}
 		}
+	})
+}
+
+func TestAuditLogNamesOneAuthorOfEachStoredBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 3, 0)
+		m := c.leader()
+		send := func(user string, batch []byte, timeoutMillis int32) kmsg.ProduceResponseTopicPartition {
+			request := produce(batch, -1)
+			request.(pinned).Request.(*kmsg.ProduceRequest).TimeoutMillis = timeoutMillis
+			producer := c.client(c.withTLS(k.tls(identity.Name{})), login(user, user))
+			response, err := producer.Broker(int(m.ID)).Request(t.Context(), request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return response.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		}
+		wantLines := func(what string, offset int64, messages ...string) {
+			t.Helper()
+			synctest.Wait()
+			lines := m.logs.with(fmt.Sprintf(" offset=%d records=1 epoch=", offset))
+			ok := slices.EqualFunc(lines, messages, func(line, message string) bool { return strings.Contains(line, message+` a write" user=user:append`) })
+			if !ok {
+				t.Errorf("%s: logged %q, want %q by the user append", what, lines, messages)
+			}
+		}
+
+		first := send("append", build(t, 77, 0, 0, 1), 5000)
+		if again := send("admin", build(t, 77, 0, 0, 1), 5000); again.BaseOffset != first.BaseOffset {
+			t.Fatalf("the duplicate got %+v", again)
+		}
+		wantLines("a duplicate", first.BaseOffset, "Appended", "Committed")
+
+		for _, follower := range c.others(m) {
+			c.killMember(follower)
+		}
+		if late := send("append", build(t, -1, -1, -1, 1), 100); raft.ErrorCode(late.ErrorCode) != raft.RequestTimedOut {
+			t.Fatalf("without a majority the write got %+v", late)
+		}
+		wantLines("before the commit", first.BaseOffset+1, "Appended")
+		c.start(c.others(m)[0])
+		c.await("the commit", func() bool { return c.status(m).HighWatermark > first.BaseOffset+1 })
+		wantLines("after a timeout", first.BaseOffset+1, "Appended", "Committed")
 	})
 }

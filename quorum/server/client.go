@@ -110,6 +110,9 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	if p.Acks == -1 { // as in Kafka, the request's timeout limits only the wait for other replicas that the producer has asked for
 		event.Timeout = min(max(p.Timeout, time.Millisecond), maxAppendWait)
 	}
+	if s.access.Enabled() {
+		event.Author = keys.Author(r.conn)
+	}
 	return s.host.Post(func(l *Loop) {
 		began := l.now()
 		ask(l, r, event, func(done replica.ProduceResult) {
@@ -123,7 +126,6 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			})
 			if done.Error == raft.NoError {
 				l.trace.AddAppend(done.BaseOffset, p.Size, arrived, began, l.now())
-				s.access.Committed(r.conn, keys, done.BaseOffset)
 				// Reuse the request's buffer only on success. After an error, the batch may still be queued for
 				// appending.
 				r.recycle()

@@ -7,6 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -153,6 +154,9 @@ func (l *Loop) ask(id raft.RequestID, w waiter, event replica.Event) {
 
 // apply carries out the replica's output.
 func (l *Loop) apply(out replica.Output) {
+	for _, w := range out.Writes { // first, so that no follower gets a batch whose author is not logged
+		l.audit(w)
+	}
 	if out.Fatal != nil {
 		l.fatal = &Fatal{Token: out.Fatal.Reason, Message: out.Fatal.Message}
 		return
@@ -205,6 +209,14 @@ func (l *Loop) apply(out replica.Output) {
 		l.host.Send(send, tag)
 	}
 	l.stopped = l.stopped || out.Stopped
+}
+
+func (l *Loop) audit(w replica.Write) {
+	if author := w.Author.(*access.Author); w.Committed {
+		l.access.Committed(author, w.BaseOffset, w.Epoch)
+	} else {
+		l.access.Appended(author, w.BaseOffset, w.Epoch)
+	}
 }
 
 // syncLeadership updates the loop's state after the core's role or epoch may have changed.

@@ -48,7 +48,7 @@ type Control struct {
 	observerPeerLog loglimit.Limiter // a peer is an observer, not a voter
 	callerLog       loglimit.Limiter // a caller was rejected
 	refusedWrites   userLogLimit     // a batch was outside its sender's write prefix
-	committedWrites userLogLimit     // a batch was committed
+	appendedWrites  userLogLimit     // a batch was committed
 }
 
 // Enabled reports whether the member has access files.

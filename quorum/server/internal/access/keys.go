@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -50,19 +51,38 @@ func (ctl *Control) RefuseBatch(c *transport.Conn, k *KeyCheck) string {
 	return k.refusal
 }
 
-// Committed audits a visited batch that is in the log from an offset on. Unlike the other methods that take a connection, it
-// may run on any goroutine.
-func (ctl *Control) Committed(c *transport.Conn, k KeyCheck, offset int64) {
-	if !ctl.Enabled() {
-		return
-	}
-	if allowed, suppressed := ctl.committedWrites.allow(k.user, ctl.Now()); allowed {
-		ctl.auditLog().Info("Committed a write", "user", k.user, "peer", c.Remote.String(), "offset", offset, "records", k.visited,
-			"suppressed", suppressed)
+// Author is the sender of a batch, for the audit log.
+type Author struct {
+	user       string
+	peer       net.Addr
+	records    int
+	logged     bool // the append was within the user's limit of lines
+	suppressed int  // how many batches before it were not
+}
+
+// Author returns the sender of the visited batch.
+func (k *KeyCheck) Author(c *transport.Conn) *Author {
+	return &Author{user: k.user, peer: c.Remote, records: k.visited}
+}
+
+// Appended audits a batch that has got its offset. The next leader may commit it, so a line at the commit would not be enough.
+func (ctl *Control) Appended(a *Author, offset int64, epoch raft.Epoch) {
+	a.logged, a.suppressed = ctl.appendedWrites.allow(a.user, ctl.Now())
+	if a.logged {
+		ctl.auditLog().Info("Appended a write", "user", a.user, "peer", a.peer.String(), "offset", offset, "records", a.records, "epoch", epoch,
+			"suppressed", a.suppressed)
 	}
 }
 
-// userLinesMax is how many committed batches of one user are logged per minute, and how many rejected ones. It keeps a user
+// Committed audits the commit of a batch, if Appended has logged it.
+func (ctl *Control) Committed(a *Author, offset int64, epoch raft.Epoch) {
+	if a.logged {
+		ctl.auditLog().Info("Committed a write", "user", a.user, "peer", a.peer.String(), "offset", offset, "records", a.records, "epoch", epoch,
+			"suppressed", a.suppressed)
+	}
+}
+
+// userLinesMax is how many appended batches of one user are logged per minute, and how many rejected ones. It keeps a user
 // from pushing the other audit lines out of a log of limited size.
 const userLinesMax = 60
 
