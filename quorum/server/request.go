@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -36,6 +37,9 @@ type request struct {
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 	audit  *access.Audit        // logs the outcome of an administrative request; nil for all others
 }
+
+// maxSoftwareName is how much of a client library's name its connection keeps.
+const maxSoftwareName = 64
 
 // handle processes a request frame of the given size from a listener. The frame is truncated if it is an oversized
 // Produce. An error closes the connection.
@@ -73,7 +77,8 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return err
 	case decoded.Answer != nil:
 		if decoded.Software != "" {
-			conn.Software, conn.Redirectable = decoded.Software, !mayStall(decoded.Software, decoded.SoftwareVersion)
+			conn.Software = strings.Clone(decoded.Software[:min(len(decoded.Software), maxSoftwareName)])
+			conn.Redirectable = !mayStall(decoded.Software, decoded.SoftwareVersion)
 		}
 		in.Reply(decoded.Answer)
 		if decoded.Key == wire.ApiVersions {

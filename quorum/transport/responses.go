@@ -19,6 +19,8 @@ type Inbound struct {
 
 	// The fields below are guarded by Conn.queue.mu.
 	answered bool
+	released bool // forget has returned the frame's bytes to the budget
+	failed   bool // Handle has returned an error, so the request may never get a response
 	reply    [][]byte
 	section  Section // file range to send between reply[0] and reply[1]; may be nil
 	held     int64   // bytes of the response that count against the memory limit until the client has read them
@@ -137,23 +139,35 @@ func (c *Conn) finish(requests int) {
 	}
 }
 
-// forget releases a response that will not be sent.
+// forget releases a request whose response will not be sent.
 func (in *Inbound) forget() {
+	if !in.released {
+		in.released = true
+		in.Conn.of.budget.release(len(in.Frame))
+	}
 	in.Conn.of.unread.remove(in.Conn, in.held)
 	if in.section != nil {
 		in.section.Close()
 	}
 }
 
+// fail records that Handle has returned an error for a request.
+func (c *Conn) fail(in *Inbound) {
+	c.queue.mu.Lock()
+	defer c.queue.mu.Unlock()
+	in.failed = true
+}
+
 // discardRequests releases the requests that remain after the connection's reader and writer
-// goroutines have exited.
+// goroutines have exited. A request that has no response yet is still in memory, so it counts until respond releases it.
 func (c *Conn) discardRequests() {
 	q := &c.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, in := range q.requests {
-		c.of.budget.release(len(in.Frame))
-		in.forget()
+		if in.answered || in.failed {
+			in.forget()
+		}
 	}
 	q.requests, q.over = nil, true
 }

@@ -380,6 +380,7 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 			return c.why
 		}
 		if err := s.Handle(request); err != nil {
+			c.fail(request)
 			return err
 		}
 		wait = s.Limits.Idle

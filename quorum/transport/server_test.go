@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -181,13 +182,31 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 		(<-requests).Reply([][]byte{frame("done")})
 		readFrame(t, b)
 
-		// A closed connection releases its share of the budget.
+		// The request of a closed connection stays in memory until its response, and releases its share of the budget then.
 		_, _ = a.Write(frame(string(make([]byte, 900))))
 		held := <-requests
 		_ = a.Close()
 		_, _ = b.Write(frame(string(make([]byte, 900))))
-		(<-requests).Reply([][]byte{frame("done")})
+		time.Sleep(50 * time.Millisecond)
+		if len(requests) > 0 {
+			t.Error("closing a connection let more be read than may be in memory")
+		}
 		held.Reply(nil)
+		(<-requests).Reply([][]byte{frame("done")})
+	})
+}
+
+func TestAFailedRequestReleasesItsBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var handled atomic.Int32
+		address := serve(t, &Server{Limits: Limits{QueuedBytes: 1000}, Handle: func(*Inbound) error { handled.Add(1); return io.ErrShortBuffer }})
+		for range 3 {
+			_, _ = dial(t, address).Write(frame(string(make([]byte, 900))))
+		}
+		time.Sleep(time.Second)
+		if got := handled.Load(); got != 3 {
+			t.Errorf("%d of 3 requests were read", got)
+		}
 	})
 }
 

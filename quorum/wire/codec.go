@@ -80,6 +80,9 @@ func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 		}
 		return nil, fmt.Errorf("%v is not served by listener %s: versions %d to %d are", h, c.Listener, offered.Min, offered.Max)
 	}
+	if header := len(frame) - len(body); header > maxHeader {
+		return nil, fmt.Errorf("%w: %v: header of %d bytes, at most %d are allowed", ErrMalformed, h, header, maxHeader)
+	}
 	if err := offered.decode(c, r, body, size-len(frame)); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,9 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 		if r.Splits() {
 			filter = readFilter(&req.UnknownTags)
 		}
+		if len(echo) > maxWaitingTopics { // it would keep many times the size of its frame while it waits
+			req.MaxWaitMillis, filter = 0, nil
+		}
 		r.Body = &ClientFetchRequest{
 			MaxWait:          time.Duration(req.MaxWaitMillis) * time.Millisecond,
 			MinBytes:         int(req.MinBytes),
@@ -107,3 +110,6 @@ func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.Fe
 	}
 	return resp
 }
+
+// maxWaitingTopics is the most topics that a Fetch may name and still wait. Clients fetch only from the one that has a leader.
+const maxWaitingTopics = 16

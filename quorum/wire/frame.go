@@ -16,6 +16,10 @@ var ErrMalformed = errors.New("malformed message")
 // elements, so the limit also bounds that allocation.
 const maxSmall = 64 << 10
 
+// maxHeader limits a request's header to the longest client id and a few tagged fields. Otherwise a few Fetches that wait
+// could use up the memory for all requests.
+const maxHeader = 33 << 10
+
 // ReadHeader splits a request frame (without its length prefix) into header and body.
 func ReadHeader(frame []byte) (Header, []byte, error) {
 	if len(frame) < 10 {

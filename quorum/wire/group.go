@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
+// joinOf and syncOf copy the bytes that the coordinator keeps, which would otherwise keep the whole frame in memory.
 func joinOf(req *kmsg.JoinGroupRequest) group.Join {
 	join := group.Join{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), ProtocolType: req.ProtocolType,
@@ -22,7 +24,7 @@ func joinOf(req *kmsg.JoinGroupRequest) group.Join {
 		join.RebalanceTimeout = join.SessionTimeout
 	}
 	for _, p := range req.Protocols {
-		join.Protocols = append(join.Protocols, group.Protocol{Name: p.Name, Metadata: p.Metadata})
+		join.Protocols = append(join.Protocols, group.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
 	return join
 }
@@ -33,7 +35,7 @@ func syncOf(req *kmsg.SyncGroupRequest) group.Sync {
 		ProtocolType: deref(req.ProtocolType), Protocol: deref(req.Protocol),
 	}
 	for _, a := range req.GroupAssignment {
-		sync.Assignments = append(sync.Assignments, group.Assignment{Member: a.MemberID, Assignment: a.MemberAssignment})
+		sync.Assignments = append(sync.Assignments, group.Assignment{Member: a.MemberID, Assignment: bytes.Clone(a.MemberAssignment)})
 	}
 	return sync
 }

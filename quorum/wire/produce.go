@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"fmt"
 	"time"
 
@@ -12,6 +13,10 @@ import (
 // maxPartitions limits the partitions in one client request. Only one exists, but a client that uses
 // several topics may name others.
 const maxPartitions = 1000
+
+// maxPadding is the most bytes of a Produce request, besides its batch, that the batch may keep in memory. A batch can stay
+// queued after its request has timed out, and then only its own size counts.
+const maxPadding = 1 << 10
 
 // topicEcho is a topic of a client's request, to be repeated in the response.
 type topicEcho struct {
@@ -84,6 +89,9 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	}
 	if found > 1 {
 		return fmt.Errorf("%w: %v: partition 0 of topic %s appears twice", ErrMalformed, r.Header, c.Topic)
+	}
+	if len(body)-len(req.Records) > maxPadding {
+		req.Records = bytes.Clone(req.Records)
 	}
 	r.echo = echo
 	switch {
