@@ -3,6 +3,7 @@ package client
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/keyfilter"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -29,7 +30,8 @@ func (r *reader) isBehind() bool { return r.position.offset < r.wanted.Load() }
 
 // fetchFiltered sends a Fetch with the reader's prefix, and waits for the response.
 func (r *reader) fetchFiltered(k *conn, req *kmsg.FetchRequest, noRedirect bool, receive func() error) error {
-	filter := wire.Filter{Prefix: r.prefix, Eager: r.isBehind(), NoRedirect: noRedirect}
+	// A whole key may be longer than any request except Produce.
+	filter := wire.Filter{Prefix: keyfilter.Cut(r.prefix), Eager: r.isBehind(), NoRedirect: noRedirect}
 	wire.SetFilter(req, filter)
 	if err := k.send(req, fetchVersion, fetchVersion); err != nil {
 		return err

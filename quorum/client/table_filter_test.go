@@ -255,14 +255,21 @@ func TestStaleLoadIsFilteredToo(t *testing.T) {
 func TestFilteredLoadOutlastsTheIdleTimeout(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		writer := openTable(t, q, q.Net.Dial, "other/")
-		writeOthers(t, writer, 12_000)
+		randomKey := func() string { return fmt.Sprintf("other/%016x", rand.Uint64()) } // a member cannot skip any batch for it
+		for range 12 {
+			var changes []string
+			for range 1000 {
+				changes = append(changes, randomKey()+"="+strings.Repeat("x", 1000))
+			}
+			write(t, writer, changes...)
+		}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		for range 3 { // they use up the burst of the pace, so that each response covers only a megabyte
 			go func() {
 				for i := 0; ctx.Err() == nil; i++ {
 					c := &client.Client{Dial: q.Net.Dial}
-					if table, err := c.OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: fmt.Sprint(rand.Int())}); err == nil {
+					if table, err := c.OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: randomKey()}); err == nil {
 						table.Close()
 					}
 				}
@@ -276,7 +283,7 @@ func TestFilteredLoadOutlastsTheIdleTimeout(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		const idle = 100 * time.Millisecond
 		began := time.Now()
-		table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: "flags/", IdleTimeout: idle})
+		table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(ctx, q.Addresses(config.Client), client.TableOptions{Prefix: randomKey(), IdleTimeout: idle})
 		if err != nil {
 			t.Fatal(err)
 		}

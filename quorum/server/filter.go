@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,8 +40,9 @@ const scanFor = 200 * time.Millisecond
 // serveFiltered serves a Fetch that has a prefix.
 func (s *server) serveFiltered(r *request, read replica.Read, filter *wire.Filter) error {
 	v := s.view.Load()
+	prefix := strings.Clone(keyfilter.Cut(filter.Prefix)) // the cache keeps it, and must not keep what was cut off
 	p := &poll{
-		request: r, prefix: filter.Prefix[:min(len(filter.Prefix), keyfilter.MaxPrefix)], eager: filter.Eager,
+		request: r, prefix: prefix, eager: filter.Eager,
 		leaderEpoch: read.LeaderEpoch, from: read.Offset, position: keyfilter.Position{Next: read.Offset, Epoch: -1},
 		end: v.TopicEnd, deadline: s.now().Add(read.MaxWait),
 	}
@@ -124,14 +126,20 @@ func (s *server) scan(p *poll, read replica.ReadResult) (scanned, error) {
 		found.snapshot = snapshot
 	}
 	for began, work := s.now(), 0; found.Next < read.HighWatermark; {
-		rest := read.Range.Between(found.Next, read.HighWatermark)
-		piece, err := s.pieces.find(pieceKey{snapshot, p.prefix, found.Next}, func() (keyfilter.Piece, error) {
-			piece, err := s.selectPiece(rest, snapshot, p.prefix)
+		found.Position, _ = s.outline.skip(snapshot, found.Position, p.prefix)
+		have := len(found.records.Bytes)
+		if found.Next >= read.HighWatermark || (have > 0 && s.wouldQueue(found.Next)) { // a queued scan holds no records
+			break
+		}
+		key, rest := pieceKey{snapshot, p.prefix, found.Next}, read.Range.Between(found.Next, read.HighWatermark)
+		piece, err := s.pieces.find(key, func() (keyfilter.Piece, error) {
+			piece, err := s.selectPiece(rest, key)
 			work += piece.Work
 			return piece, err
 		})
-		have := len(found.records.Bytes)
 		switch {
+		case errors.Is(err, errScansBusy):
+			return found, nil
 		case err != nil:
 			return scanned{}, err
 		case piece.Next <= found.Next, have > 0 && (piece.Stored || have+len(piece.Batches) > keyfilter.MaxCopy):
@@ -159,24 +167,34 @@ func (s *server) scan(p *poll, read replica.ReadResult) (scanned, error) {
 // scanBuffers is a pool of *[]byte that are large enough for most reads of maxReadBytes.
 var scanBuffers = sync.Pool{New: func() any { return new(make([]byte, maxReadBytes+maxReadBytes/4)) }}
 
-// selectPiece reads and filters the first batches of a range.
-func (s *server) selectPiece(records *replica.Range, snapshot storage.Compacted, prefix string) (keyfilter.Piece, error) {
-	select {
-	case s.reading <- struct{}{}:
-		defer func() { <-s.reading }()
-	case <-s.done:
-		return keyfilter.Piece{}, errEnded
+// selectPiece reads and filters the first batches of a range, which begins at the key's offset.
+func (s *server) selectPiece(records *replica.Range, key pieceKey) (keyfilter.Piece, error) {
+	release, err := s.admitRead(key.offset)
+	if err != nil {
+		return keyfilter.Piece{}, err
+	}
+	defer release()
+	skipped, covered := s.outline.skip(key.snapshot, keyfilter.Position{Next: key.offset}, key.prefix)
+	if skipped.Next > key.offset { // another scan has read the batches during the wait
+		return keyfilter.Piece{Position: skipped}, nil
 	}
 	buf := scanBuffers.Get().(*[]byte)
 	defer scanBuffers.Put(buf)
 	raw, err := records.ReadInto(*buf)
 	if err == nil {
-		err = records.CheckCompacted(snapshot)
+		err = records.CheckCompacted(key.snapshot)
 	}
 	if err != nil {
 		return keyfilter.Piece{}, err
 	}
-	piece, err := keyfilter.Select(raw, prefix)
+	var piece keyfilter.Piece
+	if covered {
+		piece, err = keyfilter.Select(raw, key.prefix)
+	} else {
+		var span keyfilter.Span
+		piece, span, err = keyfilter.SelectWithSpan(raw, key.prefix, key.offset)
+		s.outline.add(key.snapshot, span)
+	}
 	piece.Work = max(piece.Work, len(raw))
 	return piece, err
 }

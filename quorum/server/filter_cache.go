@@ -68,3 +68,31 @@ func (c *pieceCache) find(key pieceKey, compute func() (keyfilter.Piece, error))
 	}
 	return e.piece, e.err
 }
+
+// outlineCache lets the readers of different prefixes share the work of filtering. It holds the outline of the topic since
+// the latest snapshot changed it.
+type outlineCache struct {
+	mu       sync.RWMutex
+	snapshot storage.Compacted
+	outline  keyfilter.Outline
+}
+
+// skip returns how far a reader gets without a read. covered reports whether the outline has the offset at which it stops.
+func (c *outlineCache) skip(snapshot storage.Compacted, from keyfilter.Position, prefix string) (to keyfilter.Position, covered bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.snapshot != snapshot {
+		return from, false
+	}
+	to = c.outline.Skip(from, prefix)
+	return to, c.outline.Covers(to.Next)
+}
+
+func (c *outlineCache) add(snapshot storage.Compacted, span keyfilter.Span) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.snapshot != snapshot {
+		c.snapshot, c.outline = snapshot, keyfilter.Outline{}
+	}
+	c.outline.Add(span)
+}

@@ -88,6 +88,9 @@ type server struct {
 	catchUps        catchUpPace
 	polls           polls
 	pieces          pieceCache
+	outline         outlineCache
+	recent          recentRecords
+	scans           scanSlots
 	readers         *readers.Balancer
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
 
@@ -130,6 +133,7 @@ func newServer(o Options, host Host, done <-chan struct{}) *server {
 		host:    host,
 		done:    done,
 		began:   time.Now(),
+		scans:   newScanSlots(),
 		reading: make(chan struct{}, maxReading),
 		checks:  make(chan struct{}, maxChecks),
 	}

@@ -37,6 +37,7 @@ func (l *Loop) Publish() {
 		Draining:       l.stopping,
 		FetchTimeout:   int64(l.cfg.FetchTimeout),
 	}
+	l.recent.note(now, v.TopicEnd)
 	if v.DiskLow {
 		v.DiskAdvice = l.diskAdvice()
 	}

@@ -35,9 +35,10 @@ type Piece struct {
 
 // Select returns the piece of a prefix that begins with the first batch of raw, which must be validated. The piece covers at
 // least that batch.
-func Select(raw []byte, prefix string) (Piece, error) {
+func Select(raw []byte, prefix string) (Piece, error) { return new(selector).pieceOf(raw, prefix) }
+
+func (s *selector) pieceOf(raw []byte, prefix string) (Piece, error) {
 	var p Piece
-	var s selector
 	dense := true // the batches from First on consist mostly of the prefix, so the stored ones could replace them
 	for b := range batches(raw) {
 		part, err := s.partOf(b, prefix)
@@ -73,7 +74,10 @@ type part struct {
 	work  int
 }
 
-type selector struct{ scratch []byte }
+type selector struct {
+	scratch []byte
+	stems   *stemSet // gets all keys; may be nil
+}
 
 // partOf returns a part that is valid until the next call.
 func (s *selector) partOf(b record.Batch, prefix string) (part, error) {
@@ -83,6 +87,9 @@ func (s *selector) partOf(b record.Batch, prefix string) (part, error) {
 	}
 	copied, _, err := record.Select(s.scratch[:0], b, func(r record.Record) bool {
 		work += r.Size()
+		if s.stems != nil {
+			s.stems.add(r.Key)
+		}
 		if !hasPrefix(r.Key, prefix) {
 			return false
 		}

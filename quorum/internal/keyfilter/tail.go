@@ -10,6 +10,9 @@ import (
 // MaxPrefix is the length at which a member cuts a prefix. That only selects more records, and bounds what a reader costs.
 const MaxPrefix = 256
 
+// Cut returns the part of a prefix that a member filters by.
+func Cut(prefix string) string { return prefix[:min(len(prefix), MaxPrefix)] }
+
 // Keys are the keys of consecutive batches, cut at MaxPrefix.
 type Keys struct {
 	Position        // of the last batch; zero if there is none
