@@ -55,6 +55,13 @@ type TableOptions struct {
 	// NotBefore, if set, is a position that an earlier table had reached. A stale load skips members that are behind it or
 	// belong to another cluster. A leader's state is always accepted, so that the table follows a restore.
 	NotBefore Position
+	// KeepValue, if not nil, selects the keys whose values the table holds. The other entries have Omitted instead of Value.
+	// It must always give the same answer for a key.
+	KeepValue func(key string) bool
+	// MaxBytes, if not 0, limits the memory for those values. While they are larger together, some entries have Omitted
+	// instead of Value. Once they fit again, the table reloads them. The keys have a separate limit of the same size, at
+	// which the table fails with ErrTooManyKeys.
+	MaxBytes int
 }
 
 // Entry is a key with its current value.
@@ -63,6 +70,7 @@ type Entry struct {
 	Value     []byte // shared with the table: do not modify it
 	Offset    int64  // the offset of the record that set the value
 	Timestamp time.Time
+	Omitted   *Omitted // nil, unless the TableOptions make the table leave out Value
 }
 
 // TableStatus tells how current a Table is.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"iter"
 	"strings"
@@ -22,29 +23,43 @@ func newEntries() *entries {
 // packedEntry is an Entry in one allocation. The tree's nodes are often half empty, so each byte of this struct costs two.
 type packedEntry struct {
 	data    string // key, offset, timestamp and value
-	keySize int
+	keySize int32
+	omitted bool // data has the size and checksum of the value in its place
 }
 
 func pack(r record.Record) packedEntry {
 	var numbers [16]byte
 	binary.BigEndian.PutUint64(numbers[:], uint64(r.Offset))
 	binary.BigEndian.PutUint64(numbers[8:], uint64(r.Timestamp))
-	return packedEntry{string(r.Key) + string(numbers[:]) + string(r.Value), len(r.Key)}
+	return packedEntry{data: string(r.Key) + string(numbers[:]) + string(r.Value), keySize: int32(len(r.Key))}
+}
+
+func packOmitted(r record.Record) packedEntry {
+	sum := sha256.Sum256(r.Value)
+	r.Value = binary.BigEndian.AppendUint32(sum[:], uint32(len(r.Value)))
+	p := pack(r)
+	p.omitted = true
+	return p
 }
 
 // searchKey returns the item by which the tree finds a key.
-func searchKey(key string) packedEntry { return packedEntry{key, len(key)} }
+func searchKey(key string) packedEntry { return packedEntry{data: key, keySize: int32(len(key))} }
 
 func (p packedEntry) key() string { return p.data[:p.keySize] }
 
 func (p packedEntry) unpack() Entry {
 	rest := unsafe.Slice(unsafe.StringData(p.data), len(p.data))[p.keySize:] // Entry.Value must not be modified
-	return Entry{
+	e := Entry{
 		Key:       p.key(),
 		Offset:    int64(binary.BigEndian.Uint64(rest)),
 		Timestamp: time.UnixMilli(int64(binary.BigEndian.Uint64(rest[8:]))),
 		Value:     rest[16:],
 	}
+	if p.omitted {
+		e.Omitted = &Omitted{Size: int(binary.BigEndian.Uint32(e.Value[sha256.Size:])), SHA256: [sha256.Size]byte(e.Value)}
+		e.Value = nil
+	}
+	return e
 }
 
 func getEntry(all *entries, key string) (Entry, bool) {

@@ -47,7 +47,8 @@ type loader struct {
 	*Table
 	working *entries // the entries that will be published next; nil: a load must start
 	loading bool
-	events  []Event // the changes since the last publication; not collected during a load
+	changes watcher // the events since the last publication; skipped during a load, and if they take too much memory
+	values  valueBudget
 	// publishAt is the offset that the reader must reach before the working entries may be published. In
 	// the middle of a snapshot they are not a state that the log ever had: a key is missing until its
 	// latest record has been read.
@@ -67,7 +68,7 @@ type loader struct {
 func (t *Table) follow(ctx context.Context) {
 	defer close(t.stopped)
 	defer t.reader.close()
-	l := &loader{Table: t}
+	l := &loader{Table: t, values: valueBudget{keep: t.options.KeepValue, max: t.options.MaxBytes}}
 	for ctx.Err() == nil {
 		step := l.step
 		if t.options.AllowStale && !l.published() {
@@ -78,7 +79,7 @@ func (t *Table) follow(ctx context.Context) {
 		case errors.Is(err, ErrLogChanged), hasCode(err, raft.OffsetOutOfRange):
 			l.working = nil
 		default:
-			if errors.Is(err, errUnreadable) {
+			if errors.Is(err, errUnreadable) || errors.Is(err, ErrTooManyKeys) {
 				l.working = nil // the entries may contain only part of a batch, so load again
 			}
 			t.publish(func(s *tableState) { s.err = err })
@@ -113,7 +114,7 @@ func (l *loader) loadAllowingStale(ctx context.Context) error {
 	}
 	l.reader.close()
 	l.source, l.working = nil, nil
-	if err != nil && !permanent(err) {
+	if err != nil && !permanent(err) && !errors.Is(err, ErrTooManyKeys) {
 		l.requester.monitor.setCopyError(err)
 		return nil // the member has failed, so try the leader and the other members again
 	}
@@ -122,7 +123,9 @@ func (l *loader) loadAllowingStale(ctx context.Context) error {
 
 func (l *loader) startLoad(end int64) {
 	l.working, l.loading = newEntries(), true
-	l.events, l.epoch = nil, -1
+	l.changes.skip()
+	l.values.reset()
+	l.epoch = -1
 	l.publishAt, l.currentAt = end, time.Now()
 	l.reader.seek(0)
 	l.reader.wanted.Store(end)
@@ -171,9 +174,12 @@ func (l *loader) step(ctx context.Context) error {
 	if caughtUp || l.loading {
 		l.currentAt, l.currentIn = got.requested, position.epoch
 	}
-	if position.offset >= l.publishAt {
+	switch complete := position.offset >= l.publishAt; {
+	case complete && l.values.needsReload(l.working, position.offset):
+		l.working = nil
+	case complete:
 		l.publishWorking(caughtUp)
-	} else if l.options.Progress != nil && !l.published() {
+	case l.options.Progress != nil && !l.published():
 		l.options.Progress(position.offset, l.publishAt)
 	}
 	return nil
@@ -221,31 +227,31 @@ func (l *loader) apply(_ record.Batch, r record.Record) error {
 	}
 	var e Event
 	if r.Value != nil {
-		packed := pack(r)
-		l.working.Set(packed)
+		packed, err := l.values.set(l.working, r)
+		if err != nil {
+			return err
+		}
 		e = Event{Kind: EventPut, Entry: packed.unpack()}
 	} else {
 		e = Event{Kind: EventDelete, Entry: Entry{Key: string(r.Key), Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp)}}
-		if _, existed := l.working.Delete(searchKey(e.Key)); !existed {
+		if !l.values.remove(l.working, e.Key) {
 			return nil
 		}
 	}
-	if !l.loading {
-		l.events = append(l.events, e)
-	}
+	l.changes.add([]Event{e})
 	return nil
 }
 
 func (l *loader) publishWorking(caughtUp bool) {
 	l.publish(func(s *tableState) {
-		if l.loading || len(l.events) > 0 {
+		if l.changes.skipped || len(l.changes.events) > 0 {
 			s.entries = l.working.Copy() // cheap, because the tree is copy-on-write
 		}
 		for w := range l.watchers {
-			if l.loading {
+			if l.changes.skipped {
 				w.skip()
 			} else {
-				w.add(l.events)
+				w.add(l.changes.events)
 			}
 		}
 		switch {
@@ -257,7 +263,7 @@ func (l *loader) publishWorking(caughtUp bool) {
 		s.stale = l.source != nil
 		s.position, s.err = l.reader.position, nil
 	})
-	l.loading, l.events = false, nil
+	l.loading, l.changes = false, watcher{}
 }
 
 // publish replaces the table's state by a modified copy. It calls modify with the table's mutex held.

@@ -103,5 +103,8 @@ func (w *watcher) skip() { *w = watcher{skipped: true} }
 // equal reports whether two entries of a key are the same. Comparing offsets is not enough: after a
 // recovery or restore, the same offset may hold another value.
 func (e Entry) equal(other Entry) bool {
+	if e.Omitted != nil || other.Omitted != nil {
+		return e.Offset == other.Offset && e.Omitted != nil && other.Omitted != nil && *e.Omitted == *other.Omitted
+	}
 	return e.Offset == other.Offset && bytes.Equal(e.Value, other.Value)
 }
