@@ -30,8 +30,9 @@ func newApply(e *Env) *cobra.Command {
 		Use:   "apply DIR --prefix PREFIX",
 		Short: "Write the files of a directory as keys",
 		Long: `Write each file below DIR to the key PREFIX + its path. One transaction writes the differences, which are printed. The
-command refuses links that lead out of DIR, and never reads .git. It skips .git*, .hg, .svn, .env, .DS_Store and editors'
-temporary files, unless they already have keys. A GLOB without a slash matches at any depth.`,
+command refuses links that lead out of DIR, and never reads .git. It skips .git*, .hg, .svn, .env, .env.*, .envrc, .DS_Store
+and editors' temporary files, unless they already have keys. It does not read .gitignore, so leave out other secrets with
+--exclude. A GLOB without a slash matches at any depth.`,
 		Example: `  quorum apply ./flags --prefix flags/ --prune --bootstrap-server 127.0.0.1:9092`,
 		Args:    program.OneArg("DIR"),
 	}
@@ -101,7 +102,7 @@ func (r *remote) applyOnce(ctx context.Context, f applyFlags) error {
 	if err != nil {
 		return err
 	}
-	table, err := r.openTable(ctx, f.Prefix)
+	table, err := r.openTableKeeping(ctx, f.Prefix, noValues)
 	if err != nil {
 		return err
 	}
@@ -176,7 +177,7 @@ func (r *remote) applyForever(ctx context.Context, f applyFlags) error {
 	w := &fileapply.Watcher{
 		Options: f.Options, Sidecars: r.sidecars(f.wait), Log: r.logger(*f.output, slog.LevelInfo),
 		Open: func(ctx context.Context) (*client.Table, error) {
-			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{Prefix: f.Prefix, IdleTimeout: r.timeout})
+			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{Prefix: f.Prefix, IdleTimeout: r.timeout, KeepValue: noValues})
 		},
 	}
 	return w.Run(ctx, listener)

@@ -43,7 +43,7 @@ created meanwhile stays.` + conditionHelp,
 			return deletePrefix(cmd.Context(), e, r, args[0], *o)
 		}
 		if !c.isSet() {
-			t, err := r.openTable(cmd.Context(), args[0])
+			t, err := r.openTableKeeping(cmd.Context(), args[0], noValues)
 			if err != nil {
 				return err
 			}
@@ -63,7 +63,7 @@ const deleteInSteps = "quorum list --keys-only [PREFIX] | quorum append --input 
 var nothingAppended = appended{FirstOffset: -1, LastOffset: -1}
 
 func deletePrefix(ctx context.Context, e *Env, r *remote, prefix string, o program.Output) error {
-	t, err := r.openTable(ctx, prefix)
+	t, err := r.openTableKeeping(ctx, prefix, noValues)
 	if err != nil {
 		return err
 	}

@@ -48,9 +48,17 @@ func jsonLines(w io.Writer) *json.Encoder {
 
 // openTable loads the keys with a prefix. Without --stale, the result includes all that was committed before the call.
 func (r *remote) openTable(ctx context.Context, prefix string) (*client.Table, error) {
+	return r.openTableKeeping(ctx, prefix, nil)
+}
+
+// noValues is the TableOptions.KeepValue of commands that must be able to shrink a prefix of any size.
+func noValues(string) bool { return false }
+
+// openTableKeeping is openTable with a TableOptions.KeepValue.
+func (r *remote) openTableKeeping(ctx context.Context, prefix string, keepValue func(key string) bool) (*client.Table, error) {
 	progress := r.env.ProgressLine()
 	t, err := r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
-		Prefix: prefix, IdleTimeout: r.timeout, AllowStale: r.allowsStale(),
+		Prefix: prefix, IdleTimeout: r.timeout, AllowStale: r.allowsStale(), KeepValue: keepValue,
 		Progress: func(offset, end int64) { progress.Show("loaded up to offset %d of %d", offset, end) },
 	})
 	progress.End()

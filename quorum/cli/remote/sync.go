@@ -98,9 +98,9 @@ func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) file
 		Prefix: prefix, Dir: dir, Require: f.require, NotifyURL: f.notifyURL, Dial: r.env.Dial, Timeout: r.timeout,
 		Log: r.logger(*f.output, level),
 		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
-			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
+			return r.client().OpenTable(ctx, r.bootstrap, keyfiles.Bounded(client.TableOptions{
 				Prefix: prefix, IdleTimeout: r.timeout, AllowStale: !f.once || r.allowsStale(), NotBefore: notBefore,
-			})
+			}))
 		},
 	}
 }

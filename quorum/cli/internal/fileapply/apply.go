@@ -37,23 +37,25 @@ func (o Options) selection() keyfiles.Selection {
 }
 
 // Read reads the directory for Apply.
-func (o Options) Read() (keyfiles.Tree, error) { return o.read(o.selection()) }
-
-func (o Options) read(s keyfiles.Selection) (keyfiles.Tree, error) {
-	tree, err := keyfiles.Read(o.Dir, s)
-	if err == nil && o.Prune && !hasData(tree) {
-		err = fmt.Errorf("it has no files, so --prune would delete all keys below %q: is it the right directory?", o.Prefix)
+func (o Options) Read() (keyfiles.Tree, error) {
+	tree, err := keyfiles.Read(o.Dir, o.selection())
+	if err == nil && tree.EnvStamp == "" { // otherwise only Apply can tell, which knows the keys
+		err = o.checkPrune(tree)
 	}
 	return tree, err
 }
 
-// hasData reports whether a tree has more than files of tools, such as the .gitkeep of an empty directory.
-func hasData(tree keyfiles.Tree) bool {
-	return slices.ContainsFunc(tree.Files, func(f keyfiles.File) bool { return !keyfiles.IsToolFile(f.Path) })
+// checkPrune refuses a tree that has only files of tools, such as the .gitkeep of an empty directory.
+func (o Options) checkPrune(tree keyfiles.Tree) error {
+	hasData := slices.ContainsFunc(tree.Files, func(f keyfiles.File) bool { return !keyfiles.IsNeverData(f.Path) })
+	if o.Prune && !hasData {
+		return fmt.Errorf("it has no files, so --prune would delete all keys below %q: is it the right directory?", o.Prefix)
+	}
+	return nil
 }
 
 // Apply writes the differences between a tree and the table in one transaction. The table must have all that was committed
-// before the call.
+// before the call. It need not hold any values.
 func (o Options) Apply(ctx context.Context, table *client.Table, tree keyfiles.Tree) (*Result, error) {
 	var result *Result
 	var records int
@@ -65,6 +67,9 @@ func (o Options) Apply(ctx context.Context, table *client.Table, tree keyfiles.T
 		}
 		view := table.View() // not older than the transaction's state, so the marker's condition covers it
 		complete, err := o.withStoredToolFiles(tree, view)
+		if err == nil {
+			err = o.checkPrune(complete)
+		}
 		if err != nil {
 			return err
 		}
@@ -104,7 +109,7 @@ func (o Options) withStoredToolFiles(tree keyfiles.Tree, view client.TableView) 
 	if !slices.ContainsFunc(tree.Skipped, s.Stored) {
 		return tree, nil
 	}
-	return o.read(s)
+	return keyfiles.Read(o.Dir, s)
 }
 
 func (o Options) write(tx *client.Tx, changes map[string][]byte) error {

@@ -1,7 +1,6 @@
 package fileapply
 
 import (
-	"bytes"
 	"fmt"
 	"iter"
 	"maps"
@@ -27,6 +26,9 @@ type Result struct {
 
 	// Origin is a state of the quorum that has the applied tree.
 	Origin keyfiles.Origin `json:"-"`
+
+	emptied  []string // the updated keys whose files have become empty
+	tooLarge error    // why sync refuses the prefix after the changes
 }
 
 var errOneBatch = fmt.Errorf("the changes do not fit into one transaction of %d MiB (or message.max.bytes), so nothing was written: "+
@@ -39,25 +41,28 @@ func (o Options) plan(tree keyfiles.Tree, entries iter.Seq[client.Entry]) (*Resu
 		Shadowed: []string{}, DryRun: o.DryRun, Offset: -1,
 	}
 	changes := map[string][]byte{}
-	stored := map[string][]byte{}
+	stored := map[string]client.Entry{}
 	for e := range entries {
-		stored[e.Key] = e.Value
+		stored[e.Key] = e
 	}
-	var remaining []string // the paths of all keys after the changes
+	remaining := map[string]int{} // the size of each path after the changes
 	for _, file := range tree.Files {
 		key := o.Prefix + file.Path
-		switch value, exists := stored[key]; {
+		switch old, exists := stored[key]; {
 		case !exists:
 			r.Created = append(r.Created, key)
 			changes[key] = append([]byte{}, file.Data...)
-		case !bytes.Equal(value, file.Data):
+		case !old.HasValue(file.Data):
+			if len(file.Data) == 0 {
+				r.emptied = append(r.emptied, key)
+			}
 			r.Updated = append(r.Updated, key)
 			changes[key] = append([]byte{}, file.Data...)
 		default:
 			r.Unchanged++
 		}
 		delete(stored, key)
-		remaining = append(remaining, file.Path)
+		remaining[file.Path] = len(file.Data)
 	}
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
 		name := strings.TrimPrefix(key, o.Prefix)
@@ -70,18 +75,22 @@ func (o Options) plan(tree keyfiles.Tree, entries iter.Seq[client.Entry]) (*Resu
 		case prunable:
 			r.Kept = append(r.Kept, key)
 		case isPath:
-			remaining = append(remaining, name)
+			remaining[name] = stored[key].Size()
 		}
 	}
 	for _, name := range tree.Skipped {
 		r.Skipped = append(r.Skipped, o.Prefix+name)
 	}
-	directories := keyfiles.Directories(slices.Values(remaining))
-	for _, name := range remaining {
-		if directories[name] {
+	if err := keyfiles.CheckLimits(maps.All(remaining)); err != nil {
+		r.tooLarge = fmt.Errorf("sync refuses the prefix %q, because %w, or delete the old keys with --prune", o.Prefix, err)
+		return r, changes
+	}
+	for name := range keyfiles.Directories(maps.Keys(remaining)) {
+		if _, isFile := remaining[name]; isFile {
 			r.Shadowed = append(r.Shadowed, o.Prefix+name)
 		}
 	}
+	slices.Sort(r.Shadowed)
 	return r, changes
 }
 
@@ -91,6 +100,9 @@ func (r *Result) Changed() []string { return slices.Concat(r.Created, r.Updated,
 // Warnings returns what the user may not expect.
 func (r *Result) Warnings() []string {
 	var all []string
+	if r.tooLarge != nil {
+		all = append(all, r.tooLarge.Error())
+	}
 	if len(r.Skipped) > 0 {
 		all = append(all, fmt.Sprintf("skipped %s of tools, such as %q; to apply one, use --include GLOB, and to hide this warning, --exclude GLOB",
 			program.Plural(len(r.Skipped), "file"), r.Skipped[0]))

@@ -33,6 +33,7 @@ func (w *Watcher) report(ctx context.Context, r *Result) {
 		w.Log.Info("Reached the quorum again")
 	}
 	w.lastFailure = ""
+	w.logLosses(r)
 	if w.applied {
 		w.logCorrections(r)
 		if waiting := *w.notReady.Load() != nil; waiting {
@@ -49,6 +50,16 @@ func (w *Watcher) report(ctx context.Context, r *Result) {
 		w.setNotReady(nil)
 	} else {
 		w.startWaiting(ctx, r.Origin)
+	}
+}
+
+// logLosses names every key that has lost its value, so that the user can find out what a wrong directory has done.
+func (w *Watcher) logLosses(r *Result) {
+	for _, key := range r.Deleted {
+		w.Log.Info("Deleted a key that has no file", "key", key)
+	}
+	for _, key := range r.emptied {
+		w.Log.Warn("Applied a file that has become empty; replace files by renaming them", "key", key)
 	}
 }
 

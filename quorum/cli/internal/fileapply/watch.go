@@ -22,6 +22,9 @@ const (
 	pollInterval    = 250 * time.Millisecond
 	retryInterval   = time.Second
 	correctInterval = time.Minute
+	// An unchanged directory is polled after idleFactor times as long as a poll takes, so that a large one uses little CPU.
+	idleFactor  = 200
+	idlePollMax = 30 * time.Second
 )
 
 var (
@@ -74,8 +77,12 @@ func (w *Watcher) Run(ctx context.Context, listener net.Listener) error {
 		background.Go(func() { healthport.Serve(ctx, listener, w.Log, w.endpoints()) })
 	}
 	seen, due := w.look(), time.Now()
-	for sleep.For(ctx, pollInterval) {
-		if now := w.look(); now != seen {
+	var pace pollPace
+	for sleep.For(ctx, pace.pause(time.Until(due))) {
+		began := time.Now()
+		now := w.look()
+		pace.note(time.Since(began))
+		if now != seen {
 			seen, due = now, time.Now()
 			continue
 		}
@@ -92,6 +99,16 @@ func (w *Watcher) Run(ctx context.Context, listener net.Listener) error {
 	w.stopWaiting()
 	w.closeTable()
 	return nil
+}
+
+// pollPace holds how long the last two polls took.
+type pollPace struct{ last, before time.Duration }
+
+func (p *pollPace) note(took time.Duration) { p.last, p.before = took, p.last }
+
+// pause returns when to poll again. It uses the faster of two polls, because the process may have been descheduled in one.
+func (p *pollPace) pause(untilDue time.Duration) time.Duration {
+	return max(pollInterval, min(idleFactor*min(p.last, p.before), idlePollMax, untilDue))
 }
 
 // look ignores errors, because attempt reports them.
@@ -117,6 +134,9 @@ func (w *Watcher) attempt(ctx context.Context, expected look) error {
 	}
 	w.lastRead = tree
 	result, err := w.commit(ctx, tree, expected)
+	if err == nil && result.Unchanged+len(result.Changed()) == 0 { // it has only skipped files
+		err = errEmpty
+	}
 	if err != nil {
 		if !w.applied {
 			w.setNotReady(err)
@@ -134,7 +154,7 @@ func (w *Watcher) readSafely() (keyfiles.Tree, error) {
 	switch {
 	case err != nil:
 		return tree, err
-	case len(tree.Files) == 0:
+	case len(tree.Files) == 0 && tree.EnvStamp == "":
 		return tree, errEmpty
 	case w.Prune && !tree.Source.Swappable:
 		return tree, errNotSwappable
@@ -145,7 +165,8 @@ func (w *Watcher) readSafely() (keyfiles.Tree, error) {
 }
 
 func sameFiles(a, b keyfiles.Tree) bool {
-	return slices.EqualFunc(a.Files, b.Files, func(a, b keyfiles.File) bool { return a.Path == b.Path && bytes.Equal(a.Data, b.Data) })
+	same := func(a, b keyfiles.File) bool { return a.Path == b.Path && bytes.Equal(a.Data, b.Data) }
+	return a.EnvStamp == b.EnvStamp && slices.EqualFunc(a.Files, b.Files, same)
 }
 
 func (w *Watcher) markUnapplied(why error) {

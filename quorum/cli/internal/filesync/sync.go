@@ -7,6 +7,7 @@ package filesync
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -31,7 +32,8 @@ type Options struct {
 	Dir    *keyfiles.Dir
 	// Require has the paths that every state must have. Any other state is not written.
 	Require []string
-	// Open loads the keys below the prefix. If it reads one member's copy, that must not be older than notBefore.
+	// Open loads the keys below the prefix into a table that is keyfiles.Bounded. If it reads one member's copy, that
+	// must not be older than notBefore.
 	Open      func(ctx context.Context, notBefore client.Position) (*client.Table, error)
 	NotifyURL string // may be empty
 	Dial      client.DialFunc
@@ -67,21 +69,16 @@ func newSyncer(o Options) *syncer {
 	if o.NotifyURL != "" {
 		s.health.state.announcements = 1 // an earlier process may have been killed between a change and its notification
 	}
-	if s.hasOtherPrefix() {
+	if o.Dir.HasOtherPrefix(o.Prefix) {
 		o.Log.Warn("Replacing the files of another prefix; use one directory for each prefix", "prefix", o.Dir.Origin().Prefix)
 	}
 	return s
 }
 
-func (s *syncer) hasOtherPrefix() bool {
-	stored := s.Dir.Origin().Prefix
-	return stored != "" && stored != s.Prefix
-}
-
 // readiness returns why the process is not ready after a write with this result. With Require it stays ready once the
 // directory has a valid state, so that no change of the keys takes all Pods out of service.
 func (s *syncer) readiness(writeErr error) error {
-	usable := s.Dir.Written() && !s.hasOtherPrefix() && s.checkRequired(s.Dir.Has) == nil
+	usable := s.Dir.Written() && !s.Dir.HasOtherPrefix(s.Prefix) && s.checkRequired(s.Dir.Has) == nil
 	switch {
 	case !usable:
 		return cmp.Or(writeErr, errNotWritten)
@@ -142,19 +139,34 @@ func Run(ctx context.Context, o Options, listener net.Listener) {
 			s.warn("Cannot load the keys; keeping the files", err)
 			s.health.update(func(now *state) { now.contactErr = err })
 			s.repairIfDue()
-			sleep.For(ctx, retryInterval)
+			sleep.For(ctx, pauseAfter(err))
 		}
 	}
 }
 
+// pauseAfter returns when to load again. A load that ends with too many keys is expensive for both sides.
+func pauseAfter(err error) time.Duration {
+	if errors.Is(err, client.ErrTooManyKeys) {
+		return repairInterval
+	}
+	return retryInterval
+}
+
 func (s *syncer) open(ctx context.Context) (*client.Table, error) {
 	origin := s.Dir.Origin()
-	return s.Open(ctx, client.Position{ClusterID: origin.ClusterID, Offset: origin.Offset})
+	table, err := s.Open(ctx, client.Position{ClusterID: origin.ClusterID, Offset: origin.Offset})
+	if errors.Is(err, client.ErrTooManyKeys) {
+		err = fmt.Errorf("the prefix %q is too large: it has %w to load, far more than the limit of %d files; "+
+			"deleted keys count until the members' next snapshot", s.Prefix, client.ErrTooManyKeys, keyfiles.MaxFiles)
+	}
+	return table, err
 }
 
 func (s *syncer) follow(ctx context.Context, table *client.Table) {
 	var background sync.WaitGroup
 	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	background.Go(func() { s.catchUpOnRequest(ctx, table) })
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
@@ -164,6 +176,9 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 	announced := false // the program has been told about a complete state
 	for {
 		view := table.View()
+		if errors.Is(view.Status.Err, client.ErrTooManyKeys) {
+			return // Run reports it, and retries less often than the table
+		}
 		if due || differs(view, previous) {
 			var result Result
 			result, writeErr = s.write(view)
@@ -211,17 +226,19 @@ func differs(view, previous client.TableView) bool {
 
 // write makes the files show a view.
 func (s *syncer) write(view client.TableView) (Result, error) {
-	files, skipped := keyfiles.FromEntries(s.Prefix, view.List(s.Prefix))
+	files, skipped, tooLarge := keyfiles.FromEntries(s.Prefix, view.List(s.Prefix))
 	for key, reason := range skipped {
 		if s.skipped[key] == nil {
 			s.Log.Warn("Skipped a key that no file can represent", "key", fmt.Sprintf("%.300s", key), "reason", reason)
 		}
 	}
-	s.skipped = skipped
+	if tooLarge == nil {
+		s.skipped = skipped
+	}
 
 	origin := keyfiles.Origin{Prefix: s.Prefix, ClusterID: view.Status.ClusterID, Offset: view.Status.Offset}
 	result := Result{Skipped: len(skipped), Stale: view.Status.Stale}
-	err := s.checkState(files, origin)
+	err := cmp.Or(tooLarge, s.checkState(files, origin))
 	if err == nil {
 		result.Changed, err = s.Dir.Write(files, origin)
 	}
@@ -237,7 +254,7 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 		}
 	})
 	var empty error
-	if len(files) == 0 {
+	if len(files) == 0 && tooLarge == nil {
 		empty = fmt.Errorf("no key below %q is a file: check the prefix, or apply the files", s.Prefix)
 	}
 	s.warn("The prefix has no keys", empty)
@@ -253,7 +270,11 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 // checkState returns why the files of a state must not replace the current ones.
 func (s *syncer) checkState(files []keyfiles.File, origin keyfiles.Origin) error {
 	previous := s.Dir.Origin()
-	if len(files) == 0 && s.Dir.Len() > 0 && origin.ClusterID != previous.ClusterID {
+	switch empties := len(files) == 0 && s.Dir.Len() > 0; {
+	case empties && s.Dir.HasOtherPrefix(s.Prefix):
+		return fmt.Errorf("the files are from the prefix %q, and %q has no keys: "+
+			"correct the prefix, write a key, or start with an empty directory", previous.Prefix, s.Prefix)
+	case empties && origin.ClusterID != previous.ClusterID:
 		return fmt.Errorf("the files are from cluster %s, and cluster %s has no keys below %q: "+
 			"restore its data, write a key, or start with an empty directory", previous.ClusterID, origin.ClusterID, s.Prefix)
 	}

@@ -1,6 +1,7 @@
 package keyfiles
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -57,6 +58,8 @@ type Dir struct {
 	origin  Origin
 	current *version // the target of ..data; nil if there is none
 	spare   *version // nil, or a subset of the current files from which the next version is built
+
+	knowsPrefix bool // tells an empty prefix in the origin from the missing one of 0.4.0
 }
 
 // Open creates or opens a directory, and locks it. It fails if the directory has entries, unless a Dir has used it before.
@@ -100,6 +103,7 @@ func (d *Dir) load() error {
 	_ = d.root.Chmod(lockFile, 0o644) // so that other users can copy the whole directory
 	if text, err := d.root.ReadFile(originFile); err == nil {
 		_ = json.Unmarshal(text, &d.origin) // a power failure may have emptied it
+		d.knowsPrefix = bytes.Contains(text, []byte(`"prefix":`))
 	}
 	name, _ := d.root.Readlink(dataLink)
 	if !strings.HasPrefix(name, versionPrefix) {
@@ -143,6 +147,9 @@ func (d *Dir) Close() {
 // Origin returns the origin of the files, which is zero if it is unknown.
 func (d *Dir) Origin() Origin { return d.origin }
 
+// HasOtherPrefix reports whether the files are known to come from another prefix.
+func (d *Dir) HasOtherPrefix(prefix string) bool { return d.knowsPrefix && d.origin.Prefix != prefix }
+
 // Written reports whether the directory has an intact version, which may have no files.
 func (d *Dir) Written() bool { return d.current != nil && !d.current.damaged }
 
@@ -166,11 +173,11 @@ func (d *Dir) Has(name string) bool {
 // Write replaces all files atomically, and reports whether they changed. It can fail after they have changed. The files must
 // come from FromEntries.
 func (d *Dir) Write(files []File, origin Origin) (changed bool, err error) {
-	size := 0
+	used := usage{files: len(files)}
 	for _, f := range files {
-		size += len(f.Data)
+		used.bytes += len(f.Data)
 	}
-	if err := checkLimits(len(files), size); err != nil {
+	if err := used.check(); err != nil {
 		return false, err
 	}
 	wanted := contentsOf(files)
@@ -233,7 +240,7 @@ func (d *Dir) storeOrigin(origin Origin) error {
 	if err := d.replace(originFile, func() error { return createFile(d.root, tempFile, text) }); err != nil {
 		return err
 	}
-	d.origin = origin
+	d.origin, d.knowsPrefix = origin, true
 	return nil
 }
 

@@ -82,16 +82,18 @@ func write(t testing.TB, d *Dir, offset int64, pairs ...string) bool {
 }
 
 func TestKeysThatAreNoPathsAreSkipped(t *testing.T) {
-	good := []string{".hidden", "a..b", "dir.txt", "dir/sub/x", "with space", "zürich"}
+	good := []string{".hidden", "a..b", "dir.txt", "dir/sub/x", "with space", "zürich", strings.Repeat("ü/", maxDepth) + "n"}
 	bad := []string{
 		"", "/abs", "../up", "x/../y", "x/./y", "x//y", "folder/", "..data", "..sync.lock", "x/..data", ".git/config", "lost+found",
 		"nul\x00", "line\n", `back\slash`, "\xff", strings.Repeat("n", 256), strings.Repeat("n/", 512) + "n", "dir", "dir/sub",
+		strings.Repeat("d/", maxDepth+1) + "n",
 	}
 	var entries []client.Entry
 	for _, name := range slices.Sorted(slices.Values(slices.Concat(good, bad))) {
 		entries = append(entries, client.Entry{Key: "p/" + name, Value: []byte{}})
 	}
-	files, skipped := FromEntries("p/", slices.Values(entries))
+	files, skipped, err := FromEntries("p/", slices.Values(entries))
+	must(t, err)
 	if diff := cmp.Diff(filesOf(good...), files); diff != "" || len(skipped) != len(bad) {
 		t.Errorf("skipped %q (-want +got)\n%s", slices.Collect(maps.Keys(skipped)), diff)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,15 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-)
-
-// The limits of a directory. Each change compares all files, which are in memory.
-const (
-	MaxFiles = 20_000
-	MaxBytes = 64 << 20
-
-	maxName = 255
-	maxPath = 1024
 )
 
 // File is a key without its prefix, and its value.
@@ -40,8 +30,18 @@ func Prefix(given string) string {
 }
 
 // FromEntries returns the files that represent the entries, in the same order. For each key that no file can represent,
-// skipped has the reason.
-func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, skipped map[string]error) {
+// skipped has the reason. It fails if the files exceed a limit.
+func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, skipped map[string]error, err error) {
+	err = CheckLimits(func(yield func(string, int) bool) {
+		for e := range entries {
+			if name := strings.TrimPrefix(e.Key, prefix); CheckPath(name) == nil && !yield(name, e.Size()) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("the prefix %q is too large: %w", prefix, err)
+	}
 	skipped = map[string]error{}
 	var valid []File
 	var names []string
@@ -63,16 +63,14 @@ func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, s
 		}
 		files = append(files, f)
 	}
-	return files, skipped
+	return files, skipped, nil
 }
 
 // Directories returns the directories above valid paths.
 func Directories(names iter.Seq[string]) map[string]bool {
 	all := map[string]bool{}
 	for name := range names {
-		for dir := path.Dir(name); dir != "." && !all[dir]; dir = path.Dir(dir) {
-			all[dir] = true
-		}
+		addDirectories(all, name)
 	}
 	return all
 }
@@ -82,6 +80,8 @@ func CheckPath(name string) error {
 	switch {
 	case len(name) > maxPath:
 		return fmt.Errorf("the path is longer than %d bytes", maxPath)
+	case strings.Count(name, "/") > maxDepth:
+		return fmt.Errorf("the path has more than %d folders", maxDepth)
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || strings.Contains(name, `\`):
 		return errors.New("the path has a control character or a backslash, or is not UTF-8")
 	}
@@ -100,13 +100,3 @@ func CheckPath(name string) error {
 
 // ignored reports whether a name belongs to Git or the file system.
 func ignored(name string) bool { return name == ".git" || name == "lost+found" }
-
-func checkLimits(files, bytes int) error {
-	switch {
-	case files > MaxFiles:
-		return fmt.Errorf("there are more than %d files: split them over several prefixes", MaxFiles)
-	case bytes > MaxBytes:
-		return fmt.Errorf("the files have more than %d MiB: split them over several prefixes", MaxBytes>>20)
-	}
-	return nil
-}

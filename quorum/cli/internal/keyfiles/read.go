@@ -1,6 +1,7 @@
 package keyfiles
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -18,24 +19,9 @@ type Tree struct {
 	Files   []File   // sorted by path
 	Skipped []string // the files and directories of tools that were left out
 	Source  Source
-}
-
-// Source is the directory that a name leads to at one time.
-type Source struct {
-	Dir     string // the name without links
-	Version string // the target of its ..data; empty in an ordinary directory
-	// Swappable is set if a link is on the way to the files, so that they can be replaced all at once.
-	Swappable bool
-}
-
-// Resolve follows the links in the name of a directory, and its ..data.
-func Resolve(dir string) (Source, error) {
-	resolved, err := filepath.EvalSymlinks(dir)
-	if err != nil {
-		return Source{}, err
-	}
-	version, _ := os.Readlink(filepath.Join(resolved, dataLink))
-	return Source{Dir: resolved, Version: version, Swappable: version != "" || resolved != filepath.Clean(dir)}, nil
+	// EnvStamp changes with the names, sizes and times of the skipped environment files, and is empty if there are none. They
+	// are not read, but become data if they have keys.
+	EnvStamp string
 }
 
 // Read returns the selected files below dir. It follows links within dir, and fails on any other link. Of a directory in the
@@ -50,11 +36,18 @@ var stampSeed = maphash.MakeSeed()
 func Stamp(dir string, s Selection) (uint64, error) {
 	var sum maphash.Hash
 	sum.SetSeed(stampSeed)
-	_, err := walk(dir, s, func(_ *treeReader, name string, info fs.FileInfo) error {
-		fmt.Fprintf(&sum, "%s\x00%d %d\x00", name, info.Size(), info.ModTime().UnixNano())
-		return nil
+	tree, err := walk(dir, s, func(_ *treeReader, name string, info fs.FileInfo) error {
+		_, err := sum.Write(appendStamp(nil, name, info))
+		return err
 	})
+	_, _ = sum.WriteString(tree.EnvStamp)
 	return sum.Sum64(), err
+}
+
+func appendStamp(stamp []byte, name string, info fs.FileInfo) []byte {
+	stamp = append(append(stamp, name...), 0)
+	stamp = binary.BigEndian.AppendUint64(stamp, uint64(info.Size()))
+	return binary.BigEndian.AppendUint64(stamp, uint64(info.ModTime().UnixNano()))
 }
 
 type fileFunc func(r *treeReader, name string, info fs.FileInfo) error
@@ -85,9 +78,10 @@ func walkSource(source Source, s Selection, onFile fileFunc) (Tree, error) {
 		}
 	}
 	r := &treeReader{Tree: Tree{Source: source}, root: root, selection: s, onFile: onFile}
-	if err := r.visit(".", nil); err != nil {
+	if err := r.visit(".", nil, nil); err != nil {
 		return Tree{}, err
 	}
+	r.EnvStamp = string(r.envStamp)
 	slices.SortFunc(r.Files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 	return r.Tree, nil
 }
@@ -107,32 +101,42 @@ func checkUnedited(dir string) error {
 
 type treeReader struct {
 	Tree
-	root         *os.Root
-	selection    Selection
-	onFile       fileFunc
-	found, bytes int
+	root      *os.Root
+	selection Selection
+	onFile    fileFunc
+	used      usage
+	names     int // how many it has looked at
+	envStamp  []byte
+}
+
+// stat follows a name. It needs no system call for a directory entry that is no link, because an os.Root has made that
+// call when it listed the directory. The entry may be nil.
+func (r *treeReader) stat(name string, e fs.DirEntry) (fs.FileInfo, error) {
+	if e != nil && (e.IsDir() || e.Type().IsRegular()) {
+		return e.Info()
+	}
+	return r.root.Stat(path.Join(r.Source.Version, name))
 }
 
 // visit reads the file or directory with a name. Parents are the directories above it.
-func (r *treeReader) visit(name string, parents []fs.FileInfo) error {
-	full := path.Join(r.Source.Version, name)
-	info, err := r.root.Stat(full)
+func (r *treeReader) visit(name string, entry fs.DirEntry, parents []fs.FileInfo) error {
+	info, err := r.stat(name, entry)
 	if err != nil {
 		return r.explainLink(name, err)
 	}
 	switch {
 	case info.Mode().IsRegular():
-		r.found++
+		r.used.files++
 		if err := r.onFile(r, name, info); err != nil {
 			return err
 		}
-		return checkLimits(r.found, r.bytes)
+		return r.used.check()
 	case !info.IsDir():
 		return fmt.Errorf("%q is neither a file nor a directory", name)
 	case slices.ContainsFunc(parents, func(p fs.FileInfo) bool { return os.SameFile(p, info) }):
 		return fmt.Errorf("%q links to a directory above itself", name)
 	}
-	entries, err := fs.ReadDir(r.root.FS(), full)
+	entries, err := r.list(name)
 	if err != nil {
 		return err
 	}
@@ -148,6 +152,20 @@ func (r *treeReader) visit(name string, parents []fs.FileInfo) error {
 		}
 	}
 	return nil
+}
+
+// list returns the entries of a folder, and counts both.
+func (r *treeReader) list(name string) ([]fs.DirEntry, error) {
+	if name != "." {
+		r.used.folders++
+	}
+	if r.used.folders > MaxFolders || r.names > maxNames {
+		return nil, fmt.Errorf("it has more than %d folders or %d names, counting each link to a folder as a copy: leave some out with --exclude",
+			MaxFolders, maxNames)
+	}
+	entries, err := fs.ReadDir(r.root.FS(), path.Join(r.Source.Version, name))
+	r.names += len(entries)
+	return entries, err
 }
 
 // explainLink adds advice to the error of following a name, if that name is a link.
@@ -171,16 +189,21 @@ func (r *treeReader) visitIfSelected(name string, e fs.DirEntry, parents []fs.Fi
 		if err := CheckPath(name); err != nil {
 			return fmt.Errorf("%q: %w", name, err)
 		}
-		return r.visit(name, parents)
+		return r.visit(name, e, parents)
 	}
 	// A tool's directory may have included files. If it has none, list the directory instead of its content.
-	found, skipped := r.found, len(r.Skipped)
+	found, skipped := r.used.files, len(r.Skipped)
 	if e.IsDir() && len(r.selection.Include) > 0 {
-		if err := r.visit(name, parents); err != nil || r.found > found {
+		if err := r.visit(name, e, parents); err != nil || r.used.files > found {
 			return err
 		}
 	}
 	r.Skipped = append(r.Skipped[:skipped], name)
+	if !IsNeverData(name) {
+		if info, err := r.stat(name, e); err == nil {
+			r.envStamp = appendStamp(r.envStamp, name, info)
+		}
+	}
 	return nil
 }
 
@@ -195,12 +218,12 @@ func (r *treeReader) read(name string, _ fs.FileInfo) error {
 	if r.isInGit(name) {
 		return fmt.Errorf("%q leads into .git, which may hold credentials: remove the link", name)
 	}
-	data, err := readFile(r.root, path.Join(r.Source.Version, name), MaxBytes-r.bytes)
+	data, err := readFile(r.root, path.Join(r.Source.Version, name), MaxBytes-r.used.bytes)
 	if err != nil {
 		return err
 	}
 	r.Files = append(r.Files, File{name, data})
-	r.bytes += len(data)
+	r.used.bytes += len(data)
 	return nil
 }
 

@@ -10,8 +10,19 @@ import (
 // toolNames match the files and directories of version control, shells, file managers and editors.
 var toolNames = Globs{".git*", ".hg", ".svn", ".env", ".DS_Store", ".*.sw[l-p]", ".#*", "#*#", "*~"}
 
-// IsToolFile reports whether a path belongs to a tool, and so is not data unless a Selection says otherwise.
-func IsToolFile(name string) bool { return toolNames.Match(name) }
+// envNames match environment files. They often hold secrets, so they are skipped too. But some programs are configured by
+// nothing else.
+var envNames = Globs{".env.*", ".envrc"}
+
+// IsNeverData reports whether a path says nothing about whether its directory is the right one, even if it is selected.
+func IsNeverData(name string) bool { return toolNames.Match(name) }
+
+// isToolFile reports whether a path is left out unless a Selection says otherwise.
+func isToolFile(name string) bool {
+	// Every pattern needs one of these, and matching the patterns is most of the work of a walk.
+	mayMatch := strings.HasPrefix(name, ".") || strings.Contains(name, "/.") || strings.ContainsAny(name, "#~")
+	return mayMatch && (toolNames.Match(name) || envNames.Match(name))
+}
 
 // Selection decides which files Read returns. The zero value selects all but those of tools.
 type Selection struct {
@@ -24,7 +35,7 @@ type Selection struct {
 
 // skips reports whether a path is left out because it belongs to a tool.
 func (s Selection) skips(name string) bool {
-	return IsToolFile(name) && !s.Include.Match(name) && (s.Stored == nil || !s.Stored(name))
+	return isToolFile(name) && !s.Include.Match(name) && (s.Stored == nil || !s.Stored(name))
 }
 
 // Globs are patterns in the syntax of path.Match. As in .gitignore, a pattern with a slash before its end matches a path from
@@ -47,7 +58,7 @@ func CheckGlob(glob string) error {
 
 // Match reports whether a pattern matches a path, or a directory above it.
 func (g Globs) Match(name string) bool {
-	for ; name != "." && name != "/"; name = path.Dir(name) {
+	for ; len(g) > 0 && name != "." && name != "/"; name = path.Dir(name) {
 		if slices.ContainsFunc(g, func(glob string) bool { return matches(glob, name) }) {
 			return true
 		}
