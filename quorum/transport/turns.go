@@ -72,7 +72,7 @@ func (p *Pending) leaveQueue(used bool) {
 	}
 	if used {
 		if !p.isLoggingIn() {
-			s.newestNext = !s.newestNext
+			s.started++
 		}
 		p.turns++
 		if p.isLoggingIn() && !isClosed(p.ended) {
@@ -99,8 +99,8 @@ func (s *Unauthenticated) grantTurn() {
 	close(s.current.turn)
 }
 
-// nextInQueue prefers a login that has begun, so that no work is lost. Otherwise it alternates between the oldest and the
-// newest connection.
+// nextInQueue prefers a login that has begun, so that no work is lost. Otherwise it picks the newest connection,
+// and now and then the oldest.
 //
 // In a long queue, the oldest clients are about to time out, so serving only those could complete no handshake at all.
 // The newest still have their whole timeout. But serving only those could keep a patient client waiting forever. The newest
@@ -110,7 +110,8 @@ func (s *Unauthenticated) nextInQueue() *Pending {
 		return s.queue[i]
 	}
 	next := s.queue[0]
-	if s.newestNext {
+	const oldestEvery = 4
+	if s.started%oldestEvery != 0 {
 		for _, p := range s.queue {
 			if p.from.open <= next.from.open {
 				next = p

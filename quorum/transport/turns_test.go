@@ -203,7 +203,7 @@ func TestOneAddressDoesNotDelayTheOthers(t *testing.T) {
 		for i := range 150 {
 			_, _ = s.dial(busy).Write(hello)
 			if i == 50 {
-				s.mustLogIn(s.newHost(), 12*handshakeCost) // the queue takes 80 times the cost
+				s.mustLogIn(s.newHost(), 20*handshakeCost) // the queue takes 80 times the cost
 			}
 		}
 		s.clients.Wait()

@@ -35,9 +35,9 @@ type Unauthenticated struct {
 	failures map[netip.Addr]pacer
 	swept    time.Time // when expired entries were last deleted from failures
 
-	current    *Pending   // has the turn
-	queue      []*Pending // wait for a turn, in the order of their arrival
-	newestNext bool       // see nextInQueue
+	current *Pending   // has the turn
+	queue   []*Pending // wait for a turn, in the order of their arrival
+	started int        // counts the turns that did not continue a login
 }
 
 // source is an address that has unauthenticated connections.
