@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/rig"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -27,6 +28,7 @@ const (
 type Options struct {
 	Voters     int             // the number of voters; their node ids start at 0
 	Observers  int             // the number of observers; their node ids start at 1000
+	TLS        bool            // the members require TLS; see ClientTLS. Members from Add get no certificate.
 	Properties []string        // more lines for each member's configuration
 	Name       string          // the members' host names are NAME-ID; the default is "q"
 	ClusterID  string          // the default is the constant ClusterID
@@ -38,7 +40,8 @@ type Quorum struct {
 	*rig.Quorum
 	Net *memnet.Network
 
-	options Options
+	options   Options
+	authority *identity.Authority // nil without Options.TLS
 }
 
 // Member is one member, across its restarts. Its log goes to the test's output.
@@ -74,6 +77,9 @@ func New(t *testing.T, o Options) *Quorum {
 	}
 	q.SetVoters(o.Voters, 0)
 	q.Format()
+	if o.TLS {
+		q.secure()
+	}
 	t.Cleanup(func() {
 		for _, m := range q.Members {
 			m.Kill()
