@@ -228,10 +228,19 @@ endef
 bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
 	$(call side-by-side,peers,$(SYSTEMS))
 
-READER_SCENARIOS = fanout,shared
+# The benchmark's readers, with the client of 0.5.0 from the history.
+bin/bench-fleet-0.5.0: $(wildcard hack/bench/fleet/*.go)
+	rm -rf dist/fleet-0.5.0 && mkdir -p dist/fleet-0.5.0
+	git archive 29a8f32 go.mod go.sum quorum | tar -x -C dist/fleet-0.5.0
+	cp -r hack/bench/fleet dist/fleet-0.5.0
+	go build -C dist/fleet-0.5.0 -buildvcs=false -o ../../$@ ./fleet
+	rm -rf dist/fleet-0.5.0
+
+READER_SCENARIOS = fanout,shared,restart
 .PHONY: bench-readers
 bench-readers: SYSTEMS = etcd,nats,ours
-bench-readers: ## Compare 10 to 5,000 readers and tables with the watchers of etcd and NATS; SYSTEMS=ours skips those
+bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during restarts, with etcd and NATS; SYSTEMS=ours skips those
+	go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
 	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
 
 .PHONY: bench-growth

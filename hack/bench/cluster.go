@@ -40,6 +40,7 @@ type joinable interface {
 // state is the status that a member reports.
 type state struct {
 	Leads     bool
+	Epoch     int64
 	Committed int64 // committed, and on the member's own disk
 }
 
@@ -62,6 +63,7 @@ type member struct {
 	Peer, Client, Admin, Health string
 
 	process *process // nil before its first start
+	cgroup  string   // the directory; empty without a CPU limit
 }
 
 type process struct {
@@ -159,6 +161,7 @@ func (c *cluster) start(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
+	args = m.inCgroup(args)
 	log, err := os.Create(m.Dir + ".log")
 	if err != nil {
 		return err
@@ -233,6 +236,9 @@ func (c *cluster) close() error {
 	defer c.claim.Close()
 	for _, m := range c.members {
 		m.stop(syscall.SIGKILL)
+		if m.cgroup != "" {
+			_ = os.Remove(m.cgroup) // an empty cgroup that remains does no harm
+		}
 	}
 	if err := os.RemoveAll(c.dir); err != nil {
 		return err

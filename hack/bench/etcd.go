@@ -14,24 +14,52 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-func init() { optional[etcdKind] = func(o *options) system { return etcd{o.etcd} } }
+func init() { optional[etcdKind] = func(o *options) system { return etcd{program: o.etcd} } }
 
-type etcd struct{ program string }
+type etcd struct {
+	program string
+	tls     bool
+}
 
-func (e etcd) command(_ context.Context, c *cluster, m *member) ([]string, error) {
+func (e etcd) withTLS() system {
+	e.tls = true
+	return e
+}
+
+func (e etcd) command(ctx context.Context, c *cluster, m *member) ([]string, error) {
+	scheme := "http://"
+	if e.tls {
+		scheme = "https://"
+	}
 	var initial []string
 	for _, v := range c.members[:voters] {
-		initial = append(initial, fmt.Sprintf("%d=http://%s", v.ID, v.Peer))
+		initial = append(initial, fmt.Sprintf("%d=%s%s", v.ID, scheme, v.Peer))
 	}
-	return []string{
+	args := []string{
 		e.program, "--name=" + strconv.Itoa(m.ID), "--data-dir=" + m.Dir, "--initial-cluster=" + strings.Join(initial, ","),
-		"--listen-peer-urls=http://" + m.Peer, "--initial-advertise-peer-urls=http://" + m.Peer,
-		"--listen-client-urls=http://" + m.Client, "--advertise-client-urls=http://" + m.Client,
+		"--listen-peer-urls=" + scheme + m.Peer, "--initial-advertise-peer-urls=" + scheme + m.Peer,
+		"--listen-client-urls=" + scheme + m.Client, "--advertise-client-urls=" + scheme + m.Client,
 		"--listen-client-http-urls=http://" + m.Admin, // gRPC has its port to itself, as etcd advises
 		"--log-level=warn", "--quota-backend-bytes=8589934592",
-	}, nil
+	}
+	if !e.tls {
+		return args, nil
+	}
+	// etcd gets the same kind of certificates as our members, so that a handshake costs the same.
+	dir := fmt.Sprintf("%s/member-%d/", accessDir(c), m.ID)
+	for _, prefix := range []string{"--", "--peer-"} {
+		args = append(args, prefix+"cert-file="+dir+identity.MemberFile, prefix+"key-file="+dir+identity.MemberFile,
+			prefix+"trusted-ca-file="+dir+identity.AuthorityFile, prefix+"client-cert-auth")
+	}
+	if m.process != nil {
+		return args, nil
+	}
+	_, program := splitBinary(c.options.quorums[0])
+	return args, quorum{program: program}.createCertificates(ctx, c, m)
 }
 
 type etcdStatus struct {
@@ -39,6 +67,7 @@ type etcdStatus struct {
 		MemberID string `json:"member_id"`
 	}
 	Leader  string
+	Term    int64 `json:"raftTerm,string"`
 	Applied int64 `json:"raftAppliedIndex,string"`
 }
 
@@ -49,7 +78,7 @@ func (etcd) status(ctx context.Context, m *member) (s etcdStatus, err error) {
 
 func (e etcd) state(ctx context.Context, m *member) (state, error) {
 	s, err := e.status(ctx, m)
-	return state{Leads: s.Leader == s.Header.MemberID, Committed: s.Applied}, err
+	return state{Leads: s.Leader == s.Header.MemberID, Epoch: s.Term, Committed: s.Applied}, err
 }
 
 func (e etcd) handOver(ctx context.Context, leader, successor *member) error {

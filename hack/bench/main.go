@@ -23,7 +23,8 @@ type options struct {
 	joinMB, replayMB    int
 	tableKeys, sharedMB int
 	quorums, properties []string
-	etcd, nats          string
+	etcd, nats, fleet   string
+	readersMax          int
 	hashicorpBatch      int
 	dir, out            string
 	verbose             bool
@@ -60,6 +61,8 @@ func parseFlags() *options {
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
+	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the family restart; with the suffix -0.5.0, those of that release")
+	flag.IntVar(&o.readersMax, "readers-max", 0, "at most so many readers in the family restart; 0: no limit")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")
 	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
@@ -77,7 +80,7 @@ func beside(program string) string {
 }
 
 func run(o *options) error {
-	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys, o.sharedMB) < 1 || o.duration <= 0 {
+	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys, o.sharedMB) < 1 || o.duration <= 0 || o.readersMax < 0 {
 		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
 	}
 	chosen, err := chooseScenarios(o.scenarios)
@@ -114,7 +117,11 @@ func run(o *options) error {
 			failures = append(failures, context.Cause(ctx))
 			break
 		}
-		fmt.Fprintf(os.Stderr, "[%d/%d] %-14s %-10s %4.1f s  ", i+1, len(turns), t.scenario.name, t.entrant.name, (now() - began).Seconds())
+		fmt.Fprintf(os.Stderr, "[%d/%d] %-25s %-10s %4.1f s  ", i+1, len(turns), t.scenario.name, t.entrant.name, (now() - began).Seconds())
+		if errors.Is(err, errNoCgroup) {
+			fmt.Fprintln(os.Stderr, "skipped:", err)
+			continue
+		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "FAILED:", err)
 			failures = append(failures, fmt.Errorf("%s of %s: %w", t.scenario.name, t.entrant.name, err))
@@ -199,10 +206,7 @@ func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
 	}
 	var all []entrant
 	for _, binary := range binaries {
-		name, path, named := strings.Cut(binary, "=")
-		if !named {
-			name, path = "ours", binary
-		}
+		name, path := splitBinary(binary)
 		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind, tls: k == tlsKind}
 		delete(own, name)
 		if k != oursKind {
@@ -214,6 +218,14 @@ func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
 		return nil, fmt.Errorf("-set %s:…: no -quorum has that name", name)
 	}
 	return all, nil
+}
+
+// splitBinary splits a value of -quorum.
+func splitBinary(binary string) (name, path string) {
+	if name, path, named := strings.Cut(binary, "="); named {
+		return name, path
+	}
+	return "ours", binary
 }
 
 // turn is one scenario on a new cluster of one system.

@@ -38,8 +38,8 @@ func (q quorum) command(ctx context.Context, c *cluster, m *member) ([]string, e
 	if m.process != nil {
 		return args, nil
 	}
-	if q.tls && m.ID == 0 {
-		if err := q.createCertificates(ctx, c); err != nil {
+	if q.tls {
+		if err := q.createCertificates(ctx, c, m); err != nil {
 			return nil, err
 		}
 	}
@@ -72,19 +72,29 @@ func (q quorum) execute(ctx context.Context, args ...string) error {
 
 func accessDir(c *cluster) string { return filepath.Join(c.dir, "access") }
 
-// createCertificates creates the files of the voters, and of the user that appends.
-func (q quorum) createCertificates(ctx context.Context, c *cluster) error {
-	for id := range voters {
-		if err := q.execute(ctx, "certificate", accessDir(c), "--cluster-id", clusterID, "--node-id", strconv.Itoa(id), "--host", "127.0.0.1"); err != nil {
-			return err
-		}
+// createCertificates creates the files of a member. With those of the first, it also creates the users: bench has a password,
+// and fleet a certificate.
+func (q quorum) createCertificates(ctx context.Context, c *cluster, m *member) error {
+	err := q.execute(ctx, "certificate", accessDir(c), "--cluster-id", clusterID, "--node-id", strconv.Itoa(m.ID), "--host", "127.0.0.1",
+		fmt.Sprintf("--observer=%t", m.ID >= voters))
+	if err != nil || m.ID > 0 {
+		return err
 	}
-	return q.execute(ctx, "certificate", accessDir(c), "--user", "bench", "--role", "append")
+	if err := q.execute(ctx, "certificate", accessDir(c), "--user", "bench", "--role", "append"); err != nil {
+		return err
+	}
+	return q.execute(ctx, "certificate", accessDir(c), "--user", "fleet", "--role", "admin")
+}
+
+func (q quorum) withTLS() system {
+	q.tls = true
+	return q
 }
 
 type quorumStatus struct {
 	Role                                         string
 	EpochCommitted                               bool
+	Epoch                                        int64
 	LogStartOffset, FlushedOffset, HighWatermark int64
 }
 
@@ -95,7 +105,7 @@ func (quorum) status(ctx context.Context, m *member) (s quorumStatus, err error)
 
 func (q quorum) state(ctx context.Context, m *member) (state, error) {
 	s, err := q.status(ctx, m)
-	return state{Leads: s.Role == "Leader" && s.EpochCommitted, Committed: min(s.HighWatermark, s.FlushedOffset)}, err
+	return state{Leads: s.Role == "Leader" && s.EpochCommitted, Epoch: s.Epoch, Committed: min(s.HighWatermark, s.FlushedOffset)}, err
 }
 
 func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) {

@@ -146,6 +146,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 	choose("peers", slices.Concat(peerScenarios(), tableScenarios()))
 	choose("fanout", fanoutScenarios())
 	choose("shared", sharedScenarios())
+	choose("restart", restartScenarios())
 	choose("compressed", compressedScenarios())
 	choose("growth", growthScenarios())
 	if len(unknown) > 0 {
@@ -156,7 +157,8 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), compressedScenarios(), growthScenarios()) {
+	all := slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), restartScenarios(), compressedScenarios(), growthScenarios())
+	for _, s := range all {
 		names = append(names, s.name)
 	}
 	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")
