@@ -271,6 +271,7 @@ RUNS ?= 10
 .PHONY: e2e
 e2e: ## Test real processes and Pods with kills, power failures, lost disks, upgrades and a release install (root)
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
+	@hack/demo/run --fleet
 	@hack/demo/run --faults
 	@hack/demo/run --volumes
 	@hack/demo/run --updates

@@ -64,6 +64,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	faultStory := flags.Bool("faults", false, "instead, inject faults")
 	volumeStory := flags.Bool("volumes", false, "instead, start quorums on missing, scarce and retained volumes")
 	updateStory := flags.Bool("updates", false, "instead, revert a bad revision, and update a quorum that has lost an observer's node")
+	fleetStory := flags.Bool("fleet", false, "instead, roll out an image under 500 readers, with a CPU limit of 100m")
 	timeFiles := flags.Bool("files", false, "instead, measure the time from a write to a file, beside a mounted ConfigMap")
 	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
 	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
@@ -91,6 +92,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		steps, title = volumes, "volumes"
 	case *updateStory:
 		steps, title = updates, "updates"
+	case *fleetStory:
+		steps, title = fleetSteps, "fleet"
 	case *timeFiles:
 		steps, title = fileBenchmark, "files"
 	case *oldRelease != "":
