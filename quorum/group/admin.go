@@ -25,9 +25,9 @@ func (c *Coordinator) list(id raft.RequestID, r List) {
 // typeName returns Kafka's name for the group's protocol. A group of no kind counts as classic.
 func (g *state) typeName() string {
 	if g.kind == consumers {
-		return "Consumer"
+		return "consumer"
 	}
-	return "Classic"
+	return "classic"
 }
 
 // stateName returns Kafka's name for the group's state.

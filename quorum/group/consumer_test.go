@@ -210,7 +210,7 @@ func TestConsumerEpochs(t *testing.T) {
 		t.Errorf("with an epoch that was never assigned, it gets %+v", got)
 	}
 	d := got[Described](b, b.ask(Describe{Groups: []string{"g"}, Consumer: true})).Groups[0]
-	if d.Type != "Consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Target {
+	if d.Type != "consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Target {
 		t.Errorf("described as %+v", d)
 	}
 }

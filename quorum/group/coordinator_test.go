@@ -483,7 +483,7 @@ func TestGroupsAreListedAndDescribed(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
 	b.ask(Commit{Group: "h", Generation: -1, Position: Position{Offset: 5}})
-	want := []Info{{Group: "g", State: "Stable", Type: "Classic", ProtocolType: "consumer"}, {Group: "h", State: "Empty", Type: "Classic"}}
+	want := []Info{{Group: "g", State: "Stable", Type: "classic", ProtocolType: "consumer"}, {Group: "h", State: "Empty", Type: "classic"}}
 	if diff := cmp.Diff(want, got[Listed](b, b.ask(List{})).Groups); diff != "" {
 		t.Errorf("all groups (-want +got)\n%s", diff)
 	}
