@@ -32,7 +32,8 @@
 // # Reading order
 //
 // host.go, loop.go and request.go are the frame. client.go and controller.go handle the requests of the CLIENT and
-// CONTROLLER listeners. reads.go serves consumers, and filter.go those with a key prefix. open.go, process.go and listeners.go
+// CONTROLLER listeners. reads.go serves consumers in the form that fetchform.go chooses, and filter.go those with a key prefix.
+// open.go, process.go and listeners.go
 // start and stop the process. fencing.go and firststart.go connect package fencing to the network. Package access
 // authenticates and authorizes callers.
 //

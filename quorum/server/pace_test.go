@@ -65,3 +65,21 @@ func TestPacedReadsArriveLateAndWhole(t *testing.T) {
 		}
 	})
 }
+
+// The response to an old client is copied, and so takes another path than the one above.
+func TestOldReadersArePacedToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		w := newWire(t, c.leader())
+		w.ask(produceOf(batchOf(t, 1, 900_000)))
+		began := time.Now()
+		for range 45 {
+			if p := (testReader{clientID: "app", version: 4, maxBytes: 1 << 20}).fetch(w, 0); len(p.RecordBatches) < 900_000 {
+				t.Fatalf("got %d bytes", len(p.RecordBatches))
+			}
+		}
+		if time.Since(began) == 0 {
+			t.Error("40 MB were read after a commit without a delay")
+		}
+	})
+}

@@ -68,7 +68,14 @@ func (s *server) paceRange(r *request, records *replica.Range, send func() error
 	if delay == 0 {
 		return send()
 	}
-	time.AfterFunc(delay, func() { s.readInBackground(logRead{request: r, run: send}) })
+	s.host.Go(func() {
+		select {
+		case <-time.After(delay):
+			s.readInBackground(logRead{request: r, run: send})
+		case <-s.done:
+			r.drop()
+		}
+	})
 	return nil
 }
 
