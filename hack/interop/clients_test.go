@@ -22,7 +22,7 @@ import (
 // connect to every member.
 func clients(t *testing.T) map[string]program {
 	t.Helper()
-	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}}
+	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}, "kafka-go": {goClients, "kafka-go"}}
 	if os.Getenv("KAFKA_LIB") != "" {
 		all["Java"] = append(kafka(t, "Client"), "classic")
 	}

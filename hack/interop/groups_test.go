@@ -106,18 +106,22 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 	one := start("one", 1)
 	row = append(row, expect(first, one))
 	two := start("two", 2)
+	if group == "kafka-go" { // its range assignor gives a single partition to the last member
+		one, two = two, one
+	}
+	earlier := len(heard(two))
 	expect(appendOne(t, client), one, two)
 	closing := closed(one)
 	next := appendOne(t, client)
 	row = append(row, expect(next, two))
-	if all := heard(two); len(all) != 1 {
+	if all := heard(two)[earlier:]; len(all) != 1 {
 		t.Errorf("the second member has the records %v, want %d alone: the others were committed", all, next)
 	}
 	committed(t, client, group, next+1)
 	row = append(row, "yes")
 	d.handOff(t)
 	row = append(row, expect(appendOne(t, client), two))
-	if all := heard(two); len(all) != 2 {
+	if all := heard(two)[earlier:]; len(all) != 2 {
 		t.Errorf("over a handoff the member has read %v", all)
 	}
 	closed(two)

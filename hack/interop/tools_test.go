@@ -53,6 +53,16 @@ func TestKafkasTools(t *testing.T) {
 	runTools(t, calls)
 }
 
+// Kafka's quorum tool always asks for the default topic name.
+func TestQuorumToolWorksWithAnyTopicName(t *testing.T) {
+	inTurn(t, asking)
+	server := voter(t, "topic.name=flags")
+	runTools(t, []toolCall{
+		{"MetadataQuorumCommand --bootstrap-server " + server + " describe --status", `LeaderId: +0\n`},
+		{"MetadataQuorumCommand --bootstrap-controller " + strings.Replace(server, ":9092", ":9093", 1) + " describe --status", `LeaderId: +0\n`},
+	})
+}
+
 // toolCall is a class below org.apache.kafka.tools with its arguments, and a pattern for its output.
 type toolCall struct{ command, says string }
 

@@ -53,12 +53,14 @@ func installVersions(t *testing.T) []clientVersion {
 		dir := installOnce(t, "confluent-kafka-"+v, python+" -m pip install -q --only-binary :all: --target . confluent-kafka=="+v)
 		add("librdkafka "+v, true, "env", "PYTHONPATH="+dir, python, "clients/client.py", "librdkafka")
 	}
-	// The program in clients has both Go libraries, so one build serves a version of each.
+	// The program in clients has all Go libraries, so one build serves a version of each.
+	kafkaGo := documentedVersions(t, "kafka-go")[0]
 	franz, sarama := documentedVersions(t, "franz-go"), documentedVersions(t, "sarama")
 	var built []string
 	for i := range max(len(franz), len(sarama)) {
 		f, s := franz[min(i, len(franz)-1)], sarama[min(i, len(sarama)-1)]
-		dir := installOnce(t, "go-"+f+"-"+s, "go mod init clients && go get github.com/twmb/franz-go@v"+f+" github.com/IBM/sarama@v"+s)
+		dir := installOnce(t, "go-"+f+"-"+s+"-"+kafkaGo,
+			"go mod init clients && go get github.com/twmb/franz-go@v"+f+" github.com/IBM/sarama@v"+s+" github.com/segmentio/kafka-go@v"+kafkaGo)
 		sources, _ := filepath.Abs("clients")
 		runIn(t, dir, "cp '"+sources+"'/*.go . && go build -mod=mod -buildvcs=false -o clients")
 		built = append(built, dir+"/clients")
@@ -74,6 +76,8 @@ func installVersions(t *testing.T) []clientVersion {
 		// Older versions of sarama assume a Kafka without preferred read replicas.
 		add("sarama "+v, true, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
 	}
+	add("kafka-go "+kafkaGo, false, built[0], "kafka-go")
+	add("kafka-go "+kafkaGo+", group", false, "env", "CLIENT_GROUP=kafka-go", built[0], "kafka-go")
 	newest := clients(t)
 	addWithAndWithoutRack("kafkajs", newest["kafkajs"]...)
 	addWithAndWithoutRack("aiokafka", newest["aiokafka"]...)

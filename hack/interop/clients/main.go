@@ -1,5 +1,5 @@
-// Command clients plays a scenario with a client in Go: clients sarama|franz-go SERVERS TOPIC SCENARIO [GROUP]. See clients_test.go.
-// It is a module of its own, so that the project does not depend on sarama.
+// Command clients plays a scenario with a client in Go: clients sarama|franz-go|kafka-go SERVERS TOPIC SCENARIO [GROUP]. See clients_test.go.
+// It is a module of its own, so that the project does not depend on sarama or kafka-go.
 package main
 
 import (
@@ -26,10 +26,15 @@ func main() {
 	producer := franzProducer
 	reader := franzReader
 	member := franzMember
-	if os.Args[1] == "sarama" {
+	switch os.Args[1] {
+	case "sarama":
 		producer = saramaProducer
 		reader = saramaReader
 		member = saramaMember
+	case "kafka-go":
+		producer = kafkaGoProducer
+		reader = kafkaGoReader
+		member = kafkaGoMember
 	}
 	if scenario == "read" {
 		reader()

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/sasl/scram"
+)
+
+// duration returns a value of CLIENT_SETTINGS, or else 0, which selects kafka-go's default.
+func duration(name string) time.Duration {
+	if value, set := settings()[name]; set {
+		return must(time.ParseDuration(value))
+	}
+	return 0
+}
+
+func kafkaGoProducer() func([]byte) error {
+	transport := &kafka.Transport{DialTimeout: duration("Transport.DialTimeout"), MetadataTTL: duration("Transport.MetadataTTL")}
+	if user != "" {
+		transport.TLS, transport.SASL = encryption(), must(scram.Mechanism(scram.SHA512, user, password))
+	}
+	writer := &kafka.Writer{
+		Addr: kafka.TCP(servers...), Topic: topic, Transport: transport, WriteTimeout: duration("WriteTimeout"),
+		RequiredAcks: kafka.RequireAll, BatchTimeout: time.Millisecond, BatchBytes: 30 << 20,
+	}
+	if attempts, set := settings()["MaxAttempts"]; set {
+		writer.MaxAttempts = must(strconv.Atoi(attempts))
+	}
+	return func(value []byte) error {
+		return writer.WriteMessages(context.Background(), kafka.Message{Key: []byte("k"), Value: value})
+	}
+}
+
+func kafkaGoConfig(group string) kafka.ReaderConfig {
+	dialer := *kafka.DefaultDialer
+	if timeout := duration("Dialer.Timeout"); timeout > 0 {
+		dialer.Timeout = timeout
+	}
+	if user != "" {
+		dialer.TLS, dialer.SASLMechanism = encryption(), must(scram.Mechanism(scram.SHA512, user, password))
+	}
+	return kafka.ReaderConfig{Brokers: servers, Topic: topic, GroupID: group, Dialer: &dialer, MaxWait: duration("MaxWait")}
+}
+
+// kafkaGoReader reads in the group CLIENT_GROUP if that is set, and from the start if CLIENT_FROM_START is.
+func kafkaGoReader() {
+	config := kafkaGoConfig(os.Getenv("CLIENT_GROUP"))
+	config.StartOffset = kafka.LastOffset
+	if os.Getenv("CLIENT_FROM_START") != "" {
+		config.StartOffset = kafka.FirstOffset
+	}
+	reader := kafka.NewReader(config)
+	if config.GroupID == "" {
+		must(0, reader.SetOffset(config.StartOffset))
+	}
+	last := int64(-1)
+	kafkaGoFollow(context.Background(), reader, func(offset int64) {
+		if offset > last || config.GroupID == "" { // a group gets a record again if its commit has failed
+			received(offset)
+		}
+		last = max(last, offset)
+	})
+}
+
+func kafkaGoMember(ctx context.Context, group string) (leave func()) {
+	reader := kafka.NewReader(kafkaGoConfig(group))
+	kafkaGoFollow(ctx, reader, func(offset int64) { fmt.Println("record", offset) })
+	return func() { _ = reader.Close() }
+}
+
+func kafkaGoFollow(ctx context.Context, reader *kafka.Reader, each func(offset int64)) {
+	for ctx.Err() == nil {
+		m, err := reader.FetchMessage(ctx)
+		if err == nil {
+			each(m.Offset)
+		}
+		if err == nil && reader.Config().GroupID != "" {
+			err = reader.CommitMessages(context.WithoutCancel(ctx), m)
+		}
+		if err != nil {
+			log.Print(err)
+		}
+	}
+}
