@@ -38,7 +38,7 @@ func newRoot(e *Env) *cobra.Command {
 		Short: "A replicated metadata log: KRaft, Kafka's pull-based Raft",
 		Long: `Run and administer a quorum: a small replicated log for consistent data.
 
-Any Kafka client can append to the log and read it, and Kafka's quorum tools can describe it.
+Kafka clients can append to the log and read it, and Kafka's quorum tools can describe it.
 
 For shell completion, see "quorum completion --help".`,
 		Example: `  quorum dev                                                  # a whole quorum on loopback, to try things out

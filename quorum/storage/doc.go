@@ -75,7 +75,7 @@
 // # Reading order
 //
 // dir.go, spare.go, ballast.go, recover.go, extent.go, checker.go, log.go, prealloc.go, segment.go, chunk.go, read.go; then
-// checkpoint.go, compact.go, download.go, clean.go, topic.go; then scrub.go, covered.go and quarantine.go.
+// checkpoint.go, compact.go, download.go, clean.go, topic.go, seek.go; then scrub.go, covered.go and quarantine.go.
 //
 // Do not rely on this package: it may change with any release.
 package storage
