@@ -47,8 +47,8 @@ func (s *server) handleClient(r *request) error {
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
 		if body.Others && s.topicLog.Allow(s.now()) { // log the reason, since a Metadata response cannot carry it
-			s.Log.Warn("Refused to create another topic: a quorum has only one; "+wire.OtherTopicAdvice, "topic", s.cfg.TopicName,
-				"peer", r.conn.Remote.String())
+			s.Log.Warn("Refused to create another topic: a quorum has only one; turn off a framework's helper topics, or create a second quorum",
+				"topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadataFor(r))
 		return nil

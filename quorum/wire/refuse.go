@@ -17,14 +17,12 @@ const (
 	securityDisabled   raft.ErrorCode = 54
 )
 
-// OtherTopicAdvice tells the user of a client that wants another topic what to do.
-const OtherTopicAdvice = "turn off a framework's helper topics (see Frameworks in docs/kafka-compatibility.md), or create a second quorum for other data"
-
 // refuseChange rejects admin requests that a Kafka broker supports and a quorum does not, with a
 // message that says what to do instead. If these requests were not advertised, tools would only report
 // that the server is too old.
 func (c *Codec) refuseChange(req kmsg.Request) kmsg.Response {
-	oneTopic := fmt.Sprintf("this quorum has one topic, %s, with one partition: %s", c.Topic, OtherTopicAdvice)
+	oneTopic := fmt.Sprintf("this quorum has one topic, %s, with one partition: turn off a framework's helper topics "+
+		"(see Frameworks in docs/kafka-compatibility.md), or create a second quorum for other data", c.Topic)
 	const (
 		inFile  = "the configuration of a member is its file: change that, and restart the member"
 		noACLs  = "this quorum has no ACLs: its users have roles, and without QUORUM_ACCESS_FILE all clients have full access"
