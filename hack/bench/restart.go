@@ -115,7 +115,9 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 			return nil, fmt.Errorf("restart member %d: %w", m.ID, err)
 		}
 		if c.options.verbose {
-			fmt.Fprintf(os.Stderr, "restarted member=%d leads=%t %s\n", m.ID, m == leader, one.brief([]row{show(dialsEach), show(writePause), show(againCurrent)}))
+			next, s, _ := c.leader(ctx) // the next step reports an error
+			fmt.Fprintf(os.Stderr, "restarted member=%d leader=%d epoch=%d %s\n", m.ID, next.ID, s.Epoch,
+				one.brief([]row{show(dialsEach), show(writePause), show(againCurrent)}))
 		}
 		for u, value := range one {
 			result[u] = max(result[u], value)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -43,7 +44,7 @@ func TestAFleetCostsNoElection(t *testing.T) {
 		{name: "leader restarts", event: restartLeader, want: fleetCost{elections: 1, dialsEach: 10, pause: some}},
 		{name: "leader restarts beside observers", observers: 2, event: restartLeader, want: fleetCost{elections: 1, dialsEach: 0, pause: some}},
 		{name: "leader is killed", event: killLeader, want: fleetCost{elections: 1, dialsEach: 10, pause: some}},
-		{name: "observer restarts", observers: 2, event: func(f *fleet) { f.restart(f.Members[3]) }, want: fleetCost{dialsEach: 10, pause: some}},
+		{name: "rolling update", observers: 2, event: (*fleet).roll, want: fleetCost{elections: 1, dialsEach: 10, pause: some}},
 		{name: "power fails", observers: 2, event: (*fleet).failPower, want: fleetCost{elections: 2, dialsEach: 5 * 10, pause: 15 * time.Second}},
 		{name: "CA is rotated", passwords: true, event: (*fleet).RotateCA, want: fleetCost{pause: some}},
 	} {
@@ -140,6 +141,19 @@ func (f *fleet) put(key string) {
 func (f *fleet) restart(m *memquorum.Member) {
 	m.Stop()
 	m.Start()
+}
+
+// roll restarts the observers, the followers and the leader, without waiting for the readers.
+func (f *fleet) roll() {
+	leader := f.Leader()
+	for _, m := range slices.Backward(f.Members) {
+		if m != leader {
+			f.restart(m)
+			f.Leader()
+			time.Sleep(time.Second)
+		}
+	}
+	f.restart(leader)
 }
 
 func (f *fleet) failPower() {
