@@ -33,16 +33,15 @@ func TestKeysPastALimitAreRefused(t *testing.T) {
 
 func TestReadCountsEachLinkToAFolder(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "empty"), 0o700))
-	must(t, os.Symlink("empty", filepath.Join(dir, "link")))
-	root, err := os.OpenRoot(dir)
-	must(t, err)
-	defer root.Close()
-	for used, refused := range map[int]bool{MaxFolders - 2: false, MaxFolders - 1: true} {
-		r := &treeReader{root: root, used: usage{folders: used}}
-		if err := r.visit(".", nil, nil); strings.Contains(fmt.Sprint(err), "more than 50000 folders") != refused {
-			t.Errorf("after %d other folders: got %v", used, err)
+	for level := range 8 {
+		folder := filepath.Join(dir, fmt.Sprint(level))
+		must(t, os.Mkdir(folder, 0o700))
+		for link := 0; link < 10 && level > 0; link++ {
+			must(t, os.Symlink(fmt.Sprint("../", level-1), filepath.Join(folder, fmt.Sprint(link))))
 		}
+	}
+	if _, err := Read(dir, Selection{}); !strings.Contains(fmt.Sprint(err), "more than 50000 folders") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 

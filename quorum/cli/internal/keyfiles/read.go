@@ -77,8 +77,8 @@ func walkSource(source Source, s Selection, onFile fileFunc) (Tree, error) {
 			return Tree{}, err
 		}
 	}
-	r := &treeReader{Tree: Tree{Source: source}, root: root, selection: s, onFile: onFile}
-	if err := r.visit(".", nil, nil); err != nil {
+	r := &treeReader{Tree: Tree{Source: source}, root: root, folders: newFolders(root), selection: s, onFile: onFile}
+	if err := r.visit(".", node{path: path.Join(source.Version, ".")}, nil); err != nil {
 		return Tree{}, err
 	}
 	r.EnvStamp = string(r.envStamp)
@@ -102,6 +102,7 @@ func checkUnedited(dir string) error {
 type treeReader struct {
 	Tree
 	root      *os.Root
+	folders   *folders
 	selection Selection
 	onFile    fileFunc
 	used      usage
@@ -109,18 +110,9 @@ type treeReader struct {
 	envStamp  []byte
 }
 
-// stat follows a name. It needs no system call for a directory entry that is no link, because an os.Root has made that
-// call when it listed the directory. The entry may be nil.
-func (r *treeReader) stat(name string, e fs.DirEntry) (fs.FileInfo, error) {
-	if e != nil && (e.IsDir() || e.Type().IsRegular()) {
-		return e.Info()
-	}
-	return r.root.Stat(path.Join(r.Source.Version, name))
-}
-
 // visit reads the file or directory with a name. Parents are the directories above it.
-func (r *treeReader) visit(name string, entry fs.DirEntry, parents []fs.FileInfo) error {
-	info, err := r.stat(name, entry)
+func (r *treeReader) visit(name string, n node, parents []fs.FileInfo) error {
+	info, err := r.folders.follow(n)
 	if err != nil {
 		return r.explainLink(name, err)
 	}
@@ -133,21 +125,21 @@ func (r *treeReader) visit(name string, entry fs.DirEntry, parents []fs.FileInfo
 		return r.used.check()
 	case !info.IsDir():
 		return fmt.Errorf("%q is neither a file nor a directory", name)
-	case slices.ContainsFunc(parents, func(p fs.FileInfo) bool { return os.SameFile(p, info) }):
+	case slices.ContainsFunc(parents, func(p fs.FileInfo) bool { return os.SameFile(p, info.FileInfo) }):
 		return fmt.Errorf("%q links to a directory above itself", name)
 	}
-	entries, err := r.list(name)
+	entries, err := r.list(name, info)
 	if err != nil {
 		return err
 	}
-	parents = append(parents, info)
+	parents = append(parents, info.FileInfo)
 	// A ConfigMap may be mounted further down. Its files are then read through their links.
 	mounted := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == dataLink })
 	for _, e := range entries {
 		if ignored(e.Name()) || mounted && strings.HasPrefix(e.Name(), "..") {
 			continue
 		}
-		if err := r.visitIfSelected(path.Join(name, e.Name()), e, parents); err != nil {
+		if err := r.visitIfSelected(path.Join(name, e.Name()), node{path: path.Join(info.path, e.Name()), entry: e}, parents); err != nil {
 			return err
 		}
 	}
@@ -155,7 +147,7 @@ func (r *treeReader) visit(name string, entry fs.DirEntry, parents []fs.FileInfo
 }
 
 // list returns the entries of a folder, and counts both.
-func (r *treeReader) list(name string) ([]fs.DirEntry, error) {
+func (r *treeReader) list(name string, folder target) ([]fs.DirEntry, error) {
 	if name != "." {
 		r.used.folders++
 	}
@@ -163,25 +155,25 @@ func (r *treeReader) list(name string) ([]fs.DirEntry, error) {
 		return nil, fmt.Errorf("it has more than %d folders or %d names, counting each link to a folder as a copy: leave some out with --exclude",
 			MaxFolders, maxNames)
 	}
-	entries, err := fs.ReadDir(r.root.FS(), path.Join(r.Source.Version, name))
+	entries, err := r.folders.list(folder, path.Join(r.Source.Version, name))
 	r.names += len(entries)
 	return entries, err
 }
 
 // explainLink adds advice to the error of following a name, if that name is a link.
 func (r *treeReader) explainLink(name string, err error) error {
-	target, linkErr := r.root.Readlink(path.Join(r.Source.Version, name))
+	to, linkErr := r.root.Readlink(path.Join(r.Source.Version, name))
 	switch {
 	case linkErr != nil:
 		return err
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%q links to %q, which does not exist: remove the link, or leave it out with --exclude", name, target)
+		return fmt.Errorf("%q links to %q, which does not exist: remove the link, or leave it out with --exclude", name, to)
 	}
 	return fmt.Errorf("%q links to %q: a link must be relative, and lead to a file within the directory; "+
-		"apply a copy without links (cp -RL DIR COPY)", name, target)
+		"apply a copy without links (cp -RL DIR COPY)", name, to)
 }
 
-func (r *treeReader) visitIfSelected(name string, e fs.DirEntry, parents []fs.FileInfo) error {
+func (r *treeReader) visitIfSelected(name string, n node, parents []fs.FileInfo) error {
 	switch {
 	case r.selection.Exclude.Match(name):
 		return nil
@@ -189,18 +181,18 @@ func (r *treeReader) visitIfSelected(name string, e fs.DirEntry, parents []fs.Fi
 		if err := CheckPath(name); err != nil {
 			return fmt.Errorf("%q: %w", name, err)
 		}
-		return r.visit(name, e, parents)
+		return r.visit(name, n, parents)
 	}
 	// A tool's directory may have included files. If it has none, list the directory instead of its content.
 	found, skipped := r.used.files, len(r.Skipped)
-	if e.IsDir() && len(r.selection.Include) > 0 {
-		if err := r.visit(name, e, parents); err != nil || r.used.files > found {
+	if n.entry.IsDir() && len(r.selection.Include) > 0 {
+		if err := r.visit(name, n, parents); err != nil || r.used.files > found {
 			return err
 		}
 	}
 	r.Skipped = append(r.Skipped[:skipped], name)
 	if !IsNeverData(name) {
-		if info, err := r.stat(name, e); err == nil {
+		if info, err := r.folders.follow(n); err == nil {
 			r.envStamp = appendStamp(r.envStamp, name, info)
 		}
 	}
@@ -209,8 +201,8 @@ func (r *treeReader) visitIfSelected(name string, e fs.DirEntry, parents []fs.Fi
 
 // isInGit reports whether links lead from a name into .git, where a pipeline's checkout often has a token.
 func (r *treeReader) isInGit(name string) bool {
-	target, _ := filepath.EvalSymlinks(filepath.Join(r.Source.Dir, r.Source.Version, name)) // after an error, opening the file fails too
-	relative, _ := filepath.Rel(r.Source.Dir, target)
+	resolved, _ := filepath.EvalSymlinks(filepath.Join(r.Source.Dir, r.Source.Version, name)) // after an error, opening the file fails too
+	relative, _ := filepath.Rel(r.Source.Dir, resolved)
 	return slices.Contains(strings.Split(filepath.ToSlash(relative), "/"), ".git")
 }
 
