@@ -243,6 +243,10 @@ bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during
 	go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
 	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
 
+.PHONY: bench-scans
+bench-scans: ## Measure one team's writes while other prefixes are loaded beside 100 MB of plain or compressed keys
+	$(call side-by-side,scans,ours)
+
 .PHONY: bench-growth
 bench-growth: ## Measure the cost of readers, and of 1, 10 and 100 times the keys, bytes, members, clients and groups
 	$(call side-by-side,growth,ours)

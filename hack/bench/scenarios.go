@@ -146,6 +146,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 	choose("peers", slices.Concat(peerScenarios(), tableScenarios()))
 	choose("fanout", fanoutScenarios())
 	choose("shared", sharedScenarios())
+	choose("scans", scanScenarios())
 	choose("restart", restartScenarios())
 	choose("compressed", compressedScenarios())
 	choose("growth", growthScenarios())
@@ -157,7 +158,8 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	all := slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), restartScenarios(), compressedScenarios(), growthScenarios())
+	all := slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), scanScenarios(), restartScenarios(),
+		compressedScenarios(), growthScenarios())
 	for _, s := range all {
 		names = append(names, s.name)
 	}
