@@ -358,15 +358,17 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	return nil
 }
 
-// placedAlike reports whether a running member of the pool has the same scheduling requirements as the
-// wanted revision. That is trivially true if all running members have the wanted revision, as during a
+// placedAlike reports whether a member of the pool that has a node has the same scheduling requirements as
+// the wanted revision. That is trivially true if all such members have the wanted revision, as during a
 // restart.
 func (s *scope) placedAlike(pool string) bool {
-	running := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool { return !p.Running || v1alpha1.Pool(p.NodeID) != pool })
-	if s.revision(s.obs.Revision.Name) == nil || len(running) == 0 {
+	placed := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool {
+		return p.Node == "" || p.Rejected || v1alpha1.Pool(p.NodeID) != pool
+	})
+	if s.revision(s.obs.Revision.Name) == nil || len(placed) == 0 {
 		return false
 	}
-	others := slices.DeleteFunc(running, func(p plan.Pod) bool { return p.Revision == s.obs.Revision.Name })
+	others := slices.DeleteFunc(placed, func(p plan.Pod) bool { return p.Revision == s.obs.Revision.Name })
 	return len(others) == 0 || slices.ContainsFunc(others, func(p plan.Pod) bool {
 		wanted, other := s.stored(s.obs.Revision.Name), s.stored(p.Revision)
 		return wanted != nil && other != nil && resources.PlacedAlike(s.mq.Name, pool, wanted, other)

@@ -21,7 +21,10 @@ func TestPlacedAlike(t *testing.T) {
 	}
 	s.obs.Revision.Name = "c"
 	for observerRuns, want := range map[string]bool{"a": false, "b": true, "c": true, "": false} {
-		s.obs.Pods = []plan.Pod{{NodeID: 0, Revision: "b", Running: true}, {NodeID: 1000, Revision: observerRuns, Running: observerRuns != ""}}
+		s.obs.Pods = []plan.Pod{{NodeID: 0, Revision: "b", Node: "n0"}, {NodeID: 1000, Revision: observerRuns}}
+		if observerRuns != "" {
+			s.obs.Pods[1].Node = "n1"
+		}
 		if got := s.placedAlike(v1alpha1.PoolObservers); got != want || !s.placedAlike(v1alpha1.PoolVoters) {
 			t.Errorf("an observer runs %q: observers are placed alike: %t, want %t; voters always are", observerRuns, got, want)
 		}

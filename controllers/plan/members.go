@@ -214,25 +214,35 @@ func (o Observation) onOldRevision(p *Pod) bool {
 // a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
 // revision; tried is true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
-	wanted := o.Revision.Name
+	wanted, fallback := o.Revision.Name, fallbackRevision(o)
+	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the fallback has
+	// the same requirements, another observer that is unschedulable is no reason to use it.
+	if m.observer && slices.Contains(o.Revision.SameQuota, fallback) {
+		o.Revision.PlacedAlike = true
+	}
 	switch {
 	case o.Revision.Invalid != "":
-		wanted = ""
+		return fallback
 	case !replaceable(o):
 		return ""
 	case !failing(o, m) && (!tried || runs(o)):
 		return wanted
 	}
+	return cmp.Or(fallback, wanted)
+}
+
+// fallbackRevision returns the older revision for a Pod that cannot get the wanted one, or "" if there is none.
+func fallbackRevision(o Observation) string {
 	last := o.Memory.HibernatedRevision
 	if slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
 		return last
 	}
 	for _, r := range slices.Backward(o.Revisions) {
-		if r.Config != "" && (wanted == "" || serves(o, r.Name)) {
+		if r.Config != "" && (o.Revision.Invalid != "" || serves(o, r.Name)) {
 			return r.Name
 		}
 	}
-	return wanted
+	return ""
 }
 
 // noNodeID stands for no member.

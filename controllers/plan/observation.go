@@ -350,9 +350,9 @@ type Revision struct {
 	VotersAlike []string
 	// SameQuota are the older revisions in use whose observers request the same resources as this one's.
 	SameQuota []string
-	// PlacedAlike is true if the revision gives observers the same scheduling requirements as a running
-	// observer has. If an observer with this revision is then unschedulable, the revision is not the
-	// cause.
+	// PlacedAlike is true if the revision gives observers the same scheduling requirements as an
+	// observer that has a node. If an observer with this revision is then unschedulable, the revision
+	// is not the cause.
 	PlacedAlike bool
 	// VotersPlacedAlike is like PlacedAlike, but for voters.
 	VotersPlacedAlike bool

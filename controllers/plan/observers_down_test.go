@@ -46,6 +46,13 @@ func TestAnObserverThatIsDownDelaysNoUpdate(t *testing.T) {
 		"or on a cordoned node": {
 			o: quiet(upgrade(1001), withoutNode(1001), cordoned(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{deleteCanary},
 		},
+		"the canary comes back updated, although no observer shows that the revision can be scheduled": {
+			o: quiet(upgrade(1001), withoutNode(1001), noPod(1000), func(o *Observation) {
+				o.Revisions = []OldRevision{{Name: oldRevision, UID: "u-old", Config: "u-config"}}
+				o.Revision.SameQuota = []string{oldRevision}
+			}),
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: newRevision}},
+		},
 		"one that the revision may have made unschedulable stops the update": {
 			o: quiet(upgrade(1001), withoutNode(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},

@@ -148,9 +148,12 @@ func playUpdates(seed uint64, plan func(Observation) Step, reasons map[string]in
 
 // step plans with the facts about placement that the controller derives from the revisions.
 func (h *updates) step(o Observation) Step {
-	observerRuns := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.NodeID >= v1alpha1.FirstObserverID && p.Running })
-	o.Revision.PlacedAlike = !h.movesPods && observerRuns
+	observerPlaced := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.NodeID >= v1alpha1.FirstObserverID && p.Node != "" })
+	o.Revision.PlacedAlike = !h.movesPods && observerPlaced
 	o.Revision.VotersPlacedAlike = !h.movesPods
+	if !h.movesPods {
+		o.Revision.SameQuota = h.revisions
+	}
 	return h.planner(o)
 }
 
@@ -273,12 +276,17 @@ func (h *updates) checkScaleDown(s Step) {
 }
 
 // finish repairs the quorum with a good revision, and then checks that an update without faults has one
-// election. The observers stay down until the end.
+// election and restarts no member twice. The observers stay down until the end.
 func (h *updates) finish() {
 	clear(h.cannotCede)
 	h.updateTo("repaired")
 	epoch := h.epoch
-	h.updateTo("last")
+	created := h.updateTo("last")
+	for id, n := range created {
+		if n > 1 {
+			h.fail("an update without faults restarts member %d %d times\n%s", id, n, h.model)
+		}
+	}
 	if elections := h.epoch - epoch; elections != 1 {
 		h.fail("an update without faults has %d elections\n%s", elections, h.model)
 	}
@@ -287,12 +295,18 @@ func (h *updates) finish() {
 }
 
 // updateTo runs until all members but the observers that are down are ready on the revision. It follows the advice
-// for an interrupted trial.
-func (h *updates) updateTo(revision string) {
+// for an interrupted trial, and returns how many Pods each member got.
+func (h *updates) updateTo(revision string) map[int32]int {
+	created := map[int32]int{}
 	h.revision = revision
 	var s Step
 	for range 1000 {
 		s = h.reconcile(everything)
+		for _, a := range s.Actions {
+			if pod, ok := a.(CreateMemberPod); ok {
+				created[pod.NodeID]++
+			}
+		}
 		if s.Reason == v1alpha1.ReasonLeaderTrialInterrupted {
 			h.moveLeader((h.leader + 1) % int32(len(h.voters())))
 		}
@@ -301,8 +315,9 @@ func (h *updates) updateTo(revision string) {
 			return p == nil || (!h.down(p) && (p.Revision != revision || !p.Ready || p.Terminating))
 		}
 		if len(s.Actions) == 0 && !slices.ContainsFunc(Members(h.observe()), pending) {
-			return
+			return created
 		}
 	}
 	h.fail("the update to %s does not finish: %s: %s\n%s", revision, s.Reason, s.Message, h.model)
+	return nil
 }
