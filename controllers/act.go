@@ -129,6 +129,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.createClaim(ctx, s, a)
 	case plan.ResizeClaim:
 		return r.resize(ctx, s, a)
+	case plan.ModifyClaim:
+		return r.modifyClaim(ctx, mq, a)
 	case plan.Adopt:
 		return r.edit(ctx, objectOf(mq, a.Kind, a.Name), a.UID, func(obj client.Object) {
 			resources.Relabel(obj, s.labels[a.UID])

@@ -50,6 +50,20 @@ func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a 
 	return r.create(ctx, s.mq, pvc)
 }
 
+// modifyClaim changes a PVC's VolumeAttributesClass.
+func (r *MetadataQuorumReconciler) modifyClaim(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.ModifyClaim) error {
+	pvc := claimOf(mq, a.Name)
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"volumeAttributesClassName":%q}}`, a.UID, a.Class)
+	if err := r.Patch(ctx, pvc, client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
+		return fmt.Errorf("set the VolumeAttributesClass of PVC %s: %w", a.Name, err)
+	}
+	if pvc.Spec.VolumeAttributesClassName == nil { // an API server without the feature drops the field silently
+		return &refusal{Reason: v1alpha1.ReasonVolumeNotModified, Stalled: true, Message: fmt.Sprintf(
+			"the API server ignores the VolumeAttributesClass of PVC %s; upgrade to Kubernetes 1.34, or remove storage.volumeAttributesClassName", a.Name)}
+	}
+	return nil
+}
+
 // createFormatPod creates the Pod that formats or restores an initial voter's PVC.
 func (r *MetadataQuorumReconciler) createFormatPod(ctx context.Context, s *scope, a plan.CreateFormatPod) error {
 	return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod {

@@ -158,6 +158,9 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 	if spec.Storage.StorageClassName != nil {
 		w.Class = *spec.Storage.StorageClassName
 	}
+	if spec.Storage.VolumeAttributesClassName != nil {
+		w.AttributesClass = *spec.Storage.VolumeAttributesClassName
+	}
 	if spec.ClusterID != nil {
 		w.ClusterID = *spec.ClusterID
 	}

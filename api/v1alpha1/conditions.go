@@ -177,6 +177,8 @@ const (
 	ReasonMembersTooOld = "MembersTooOld"
 	// ReasonVolumeNotGrown: a volume cannot be expanded. Other changes continue.
 	ReasonVolumeNotGrown = "VolumeNotGrown"
+	// ReasonVolumeNotModified: a volume cannot get storage.volumeAttributesClassName. Other changes continue.
+	ReasonVolumeNotModified = "VolumeNotModified"
 	// ReasonFormatFailed: a PVC could not be formatted.
 	ReasonFormatFailed = "FormatFailed"
 	// ReasonTerminatingOnLostNode: a Pod has been terminating for more than twice its grace period.

@@ -223,6 +223,13 @@ type StorageSpec struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	StorageClassName *string `json:"storageClassName,omitempty"`
+	// VolumeAttributesClassName is the VolumeAttributesClass of all PVCs, which sets attributes such as IOPS.
+	// A change also applies to existing PVCs, without a restart. If it is removed, they keep their class. It
+	// needs Kubernetes 1.34, and a CSI driver that can modify volumes. Default: none.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	VolumeAttributesClassName *string `json:"volumeAttributesClassName,omitempty"`
 	// AccessMode is the access mode of new PVCs. Existing PVCs keep their mode. Default: ReadWriteOnce.
 	// +optional
 	AccessMode *AccessMode `json:"accessMode,omitempty"`

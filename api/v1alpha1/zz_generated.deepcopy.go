@@ -1291,6 +1291,11 @@ func (in *StorageSpec) DeepCopyInto(out *StorageSpec) {
 		*out = new(string)
 		**out = **in
 	}
+	if in.VolumeAttributesClassName != nil {
+		in, out := &in.VolumeAttributesClassName, &out.VolumeAttributesClassName
+		*out = new(string)
+		**out = **in
+	}
 	if in.AccessMode != nil {
 		in, out := &in.AccessMode, &out.AccessMode
 		*out = new(AccessMode)

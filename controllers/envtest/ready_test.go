@@ -66,6 +66,8 @@ var fieldChanges = map[string]struct {
 	"storage.labels":           {applied, `storage: {labels: {a: b}}`},
 	"storage.annotations":      {applied, `storage: {annotations: {a: b}}`},
 
+	"storage.volumeAttributesClassName": {applied, `storage: {volumeAttributesClassName: fast}`},
+
 	"services.labels":      {applied, `services: {labels: {a: b}}`},
 	"services.annotations": {applied, `services: {annotations: {a: b}}`},
 

@@ -179,11 +179,17 @@ var _ = Describe("A quorum of a released operator", func() {
 		mended := []string{
 			"*v1alpha1.MetadataQuorum orders", // its status
 			"*v1.ConfigMap orders-identity",   // the Baseline
+			"*v1.Service orders-bootstrap",    // its selector
 		}
 		for name := range claimsOf(ctx, mq) {
 			mended = append(mended, "*v1.PersistentVolumeClaim "+name)
 		}
 		Expect(keysOf(difference(before, versions(ctx, mq.Namespace)))).To(ConsistOf(mended))
+		var bootstrap corev1.Service
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: "orders-bootstrap"}, &bootstrap)).To(Succeed())
+		var selected corev1.PodList
+		Expect(c.List(ctx, &selected, client.InNamespace(mq.Namespace), client.MatchingLabels(bootstrap.Spec.Selector))).To(Succeed())
+		Expect(selected.Items).To(HaveLen(len(uids)), "the new selector matches the old members")
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(3*time.Minute))
 })

@@ -20,6 +20,29 @@ import (
 )
 
 var _ = Describe("Volumes", func() {
+	It("get storage.volumeAttributesClassName without a restart, and report a class that the driver rejects", func(ctx SpecContext) {
+		_, mq := newQuorum().voters(1).start(ctx)
+		expectCurrent(ctx, mq)
+		uids := uidsOf(ctx, mq)
+
+		Expect(patchSpec(ctx, mq, `storage: {volumeAttributesClassName: fast}`)).To(Succeed())
+		expectCurrent(ctx, mq)
+		Expect(claimsOf(ctx, mq)).To(HaveLen(1))
+		for _, pvc := range claimsOf(ctx, mq) {
+			Expect(pvc.Spec.VolumeAttributesClassName).To(HaveValue(Equal("fast")))
+			pvc.Status.ModifyVolumeStatus = &corev1.ModifyVolumeStatus{
+				TargetVolumeAttributesClassName: "fast", Status: corev1.PersistentVolumeClaimModifyVolumeInfeasible,
+			}
+			Expect(c.Status().Update(ctx, &pvc)).To(Succeed())
+		}
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonVolumeNotModified)).To(ContainSubstring("to another class"))
+
+		Expect(patchSpec(ctx, mq, `{storage: {volumeAttributesClassName: other}, observers: {replicas: 1}}`)).To(Succeed())
+		expectCurrent(ctx, mq)
+		Expect(claimsOf(ctx, mq)).To(HaveEach(HaveField("Spec.VolumeAttributesClassName", HaveValue(Equal("other")))))
+		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", uids["q-0"]))
+	}, SpecTimeout(3*time.Minute))
+
 	It("grow with storage.size once their StorageClass and the quota allow it", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)

@@ -100,7 +100,7 @@ func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	refusals := []string{
 		v1alpha1.ReasonRefused, v1alpha1.ReasonRefusedForNow, v1alpha1.ReasonInvalidTemplate, v1alpha1.ReasonNameConflict,
-		v1alpha1.ReasonVolumeNotGrown, v1alpha1.ReasonDisruptionBudget,
+		v1alpha1.ReasonVolumeNotGrown, v1alpha1.ReasonVolumeNotModified, v1alpha1.ReasonDisruptionBudget,
 	}
 	switch {
 	case ready != nil && ready.Reason == e.Reason:

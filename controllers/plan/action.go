@@ -138,6 +138,12 @@ type (
 		UID      types.UID
 		From, To int64 // in bytes
 	}
+	// ModifyClaim changes a PVC's VolumeAttributesClass.
+	ModifyClaim struct {
+		Name  string
+		UID   types.UID
+		Class string
+	}
 	// DeleteClaim deletes a parked PVC.
 	DeleteClaim struct {
 		Name   string

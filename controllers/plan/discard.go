@@ -37,7 +37,11 @@ const (
 // StorageRequest describes the spec's storage. Each PVC is annotated with the value that it was created
 // for. Its own spec is no substitute, because the cluster adds the default class and may change any field.
 func (w Want) StorageRequest() string {
-	return "class=" + w.Class + " mode=" + w.Mode + " size=" + SizeText(w.Size)
+	request := "class=" + w.Class + " mode=" + w.Mode + " size=" + SizeText(w.Size)
+	if w.AttributesClass != "" { // without a class, the value must equal that of earlier releases
+		request += " attributes=" + w.AttributesClass
+	}
+	return request
 }
 
 // neverBound reports whether the operator has created the PVC, and the PVC shows no trace of a volume.

@@ -40,6 +40,7 @@
 //	settle                  a member is not ready, not caught up, or has just started
 //	dataLimit               the leader accepts only tombstones
 //	migrating               PVCs remain that storage.migrate has to replace
+//	notModified             a volume cannot get the VolumeAttributesClass in the spec
 //	externalPending         a load balancer or route is not ready
 //	notRestored             spec.restore names a point that the existing data is not from
 //	securityPending         certificates, users or the security mode have not reached all members

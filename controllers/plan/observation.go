@@ -69,6 +69,8 @@ type Want struct {
 	Migrate     bool      // storage.migrate
 	RestartedAt time.Time // spec.rollout.restartedAt; zero if no restart was requested
 	Restore     *Restore  // spec.restore, or nil
+	// AttributesClass is storage.volumeAttributesClassName, or "".
+	AttributesClass string
 
 	FetchTimeout    time.Duration // raft.fetchTimeout; a voter that lags for longer does not contribute
 	MinReady        time.Duration // rollout.minReadySeconds
@@ -175,16 +177,17 @@ type Claim struct {
 	// UID, the PVC was restored or cloned.
 	FormattedFor types.UID
 	// Accepted is true if a user has confirmed the data of a restored or cloned PVC.
-	Accepted bool
-	Parked   bool
-	ParkedAs ParkReason
-	ParkedAt time.Time
-	Class    string
-	Mode     string
-	Asked    int64 // requested bytes
-	Volume   int64 // capacity in bytes; 0 while unbound
-	Resize   Resize
-	Recovery *Recovery // set only on the PVC whose log a recovery keeps
+	Accepted   bool
+	Parked     bool
+	ParkedAs   ParkReason
+	ParkedAt   time.Time
+	Class      string
+	Mode       string
+	Asked      int64 // requested bytes
+	Volume     int64 // capacity in bytes; 0 while unbound
+	Resize     Resize
+	Attributes Attributes
+	Recovery   *Recovery // set only on the PVC whose log a recovery keeps
 	// VolumeLost is true if the PVC's phase is Lost.
 	VolumeLost bool
 	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or it is unknown

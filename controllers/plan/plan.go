@@ -48,6 +48,7 @@ var rules = []func(Observation) (Step, bool){
 	settle,
 	dataLimit,
 	migrating,
+	notModified,
 	externalPending,
 	notRestored,
 	securityPending,
@@ -113,6 +114,7 @@ func standing(o Observation) []Action {
 	acts = append(acts, recordDisks(o)...)
 	acts = append(acts, unparkVoters(o)...)
 	acts = append(acts, growVolumes(o)...)
+	acts = append(acts, modifyVolumes(o)...)
 	acts = append(acts, discardClaims(o)...)
 	if o.hibernates() {
 		return acts

@@ -93,6 +93,10 @@ func (a ResizeClaim) traits() (impact, string) {
 	return optional, fmt.Sprintf("resize PVC %s to %s", a.Name, SizeText(a.To))
 }
 
+func (a ModifyClaim) traits() (impact, string) {
+	return optional, fmt.Sprintf("give PVC %s the VolumeAttributesClass %s", a.Name, a.Class)
+}
+
 func (a DeleteClaim) traits() (impact, string) { return routine, "delete PVC " + a.Name }
 
 func (a DiscardClaim) traits() (impact, string) { return optional, "delete unbound PVC " + a.Name }

@@ -29,8 +29,9 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 			},
 		},
 		Spec: corev1.PersistentVolumeClaimSpec{
-			AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.PersistentVolumeAccessMode(*storage.AccessMode)},
-			StorageClassName: storage.StorageClassName,
+			AccessModes:               []corev1.PersistentVolumeAccessMode{corev1.PersistentVolumeAccessMode(*storage.AccessMode)},
+			StorageClassName:          storage.StorageClassName,
+			VolumeAttributesClassName: storage.VolumeAttributesClassName,
 			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(size,
 				resource.BinarySI)}},
 		},
@@ -79,6 +80,7 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		Asked:        pvc.Spec.Resources.Requests.Storage().Value(),
 		Volume:       pvc.Status.Capacity.Storage().Value(),
 		Resize:       resize(pvc),
+		Attributes:   attributes(pvc),
 	}
 	// The operator sets none of these fields.
 	chosenByUser := pvc.Spec.DataSource != nil || pvc.Spec.DataSourceRef != nil || pvc.Spec.Selector != nil
@@ -113,6 +115,23 @@ func classOf(pvc *corev1.PersistentVolumeClaim) string {
 		return ""
 	}
 	return *pvc.Spec.StorageClassName
+}
+
+// attributes returns a PVC's VolumeAttributesClass, and what the storage driver reports about it.
+func attributes(pvc *corev1.PersistentVolumeClaim) plan.Attributes {
+	if pvc.Spec.VolumeAttributesClassName == nil {
+		return plan.Attributes{}
+	}
+	a := plan.Attributes{Class: *pvc.Spec.VolumeAttributesClassName}
+	if s := pvc.Status.ModifyVolumeStatus; s != nil && s.TargetVolumeAttributesClassName == a.Class {
+		a.State = s.Status
+	}
+	for _, c := range pvc.Status.Conditions {
+		if c.Type == corev1.PersistentVolumeClaimVolumeModifyVolumeError && c.Status == corev1.ConditionTrue {
+			a.Problem = c.Message
+		}
+	}
+	return a
 }
 
 // resize returns the state of a volume expansion, as the storage driver and the kubelet report it.

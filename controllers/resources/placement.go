@@ -58,7 +58,7 @@ func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 		}
 		return []any{
 			spec.NodeSelector, spec.Affinity, spec.Tolerations, spec.TopologySpreadConstraints, spec.SchedulerName,
-			spec.PriorityClassName, spec.RuntimeClassName, spec.Overhead, spec.ResourceClaims, resources,
+			spec.PriorityClassName, spec.RuntimeClassName, spec.Overhead, spec.ResourceClaims, spec.Resources, resources,
 		}
 	}
 	return equality.Semantic.DeepEqual(asks(a), asks(b))

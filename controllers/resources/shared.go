@@ -50,14 +50,15 @@ func peers(mq *v1alpha1.MetadataQuorum) *corev1.Service {
 }
 
 // bootstrap builds the Service that clients connect to first. They learn the members' addresses from
-// it.
+// it. It selects the same Pods as the headless Service, but by one more label, because policies such as those
+// of AKS Automatic reject two Services with equal selectors. The members of every release have that label.
 func bootstrap(mq *v1alpha1.MetadataQuorum) *corev1.Service {
 	return &corev1.Service{
 		TypeMeta:   typeMeta("v1", "Service"),
 		ObjectMeta: meta(mq, BootstrapService(mq.Name), Labels(mq)),
 		Spec: corev1.ServiceSpec{
 			Type:     corev1.ServiceTypeClusterIP,
-			Selector: memberSelector(mq.Name),
+			Selector: with(memberSelector(mq.Name), map[string]string{managedByLabel: managedBy}),
 			Ports:    []corev1.ServicePort{port("client", ClientPort), port("controller", ControllerPort)},
 		},
 	}

@@ -285,10 +285,7 @@ func (m *merge) container(s *corev1.PodSpec, image, configName string) {
 		{Name: "config", MountPath: configDir, ReadOnly: true},
 	}, c.VolumeMounts...)
 	if len(c.Resources.Requests) == 0 && len(c.Resources.Limits) == 0 {
-		c.Resources = corev1.ResourceRequirements{
-			Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("100m"), corev1.ResourceMemory: resource.MustParse("256Mi")},
-			Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("512Mi")},
-		}
+		c.Resources = defaultResources(s.Resources)
 	}
 	c.TerminationMessagePath = "/dev/termination-log"
 	c.TerminationMessagePolicy = corev1.TerminationMessageReadFile
@@ -302,6 +299,30 @@ func (m *merge) container(s *corev1.PodSpec, image, configName string) {
 	c.ReadinessProbe = probe("/readyz", 1, 4, 1)
 	m.containerSecurity(&c, path)
 	s.Containers = append([]corev1.Container{c}, s.Containers...)
+}
+
+// defaultResources returns the requests and limits of a container for which the user has set none. pod holds the
+// Pod-level resources, and may be nil.
+func defaultResources(pod *corev1.ResourceRequirements) corev1.ResourceRequirements {
+	r := corev1.ResourceRequirements{
+		Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("100m"), corev1.ResourceMemory: resource.MustParse("256Mi")},
+		Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("512Mi")},
+	}
+	if pod == nil {
+		return r
+	}
+	if _, limited := pod.Limits[corev1.ResourceMemory]; limited {
+		r.Limits = nil
+	}
+	// The API server rejects a container that requests more than its Pod's request or limit.
+	for _, ofPod := range []corev1.ResourceList{pod.Requests, pod.Limits} {
+		for name, most := range ofPod {
+			if most.Cmp(r.Requests[name]) < 0 {
+				delete(r.Requests, name)
+			}
+		}
+	}
+	return r
 }
 
 func (m *merge) containerSecurity(c *corev1.Container, path func(string) string) {

@@ -173,7 +173,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 	cluster.AwaitReady(t, orders)
 	// Errors of the operator count for five minutes, and a busy machine may have caused one.
 	// All members of the real quorum share one node.
-	crowded := `ALERTS{alertstate="firing", namespace="default", alertname="KraftQuorumNotFaultTolerant"}`
+	crowded := `ALERTS{alertstate="firing", namespace="default", alertname="KraftQuorumNotFaultTolerant", reason="NodeHoldsMajority"}`
 	p.await(t, "the alert for voters on one node", crowded)
 	healthy := `ALERTS{alertstate="firing", namespace!~"sick|behind", alertname!="KraftOperatorFailing"} unless ` + crowded
 	deadline := time.Now().Add(time.Minute)

@@ -55,14 +55,14 @@ spec:
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotready
     - alert: KraftQuorumNotFaultTolerant
       expr: |-
-        max by (namespace, name) (
+        max by (namespace, name, reason) (
           kraft_operator_quorum_condition_reason{type="FaultTolerant", status="False", reason!="SingleVoter"})
       for: 30m
       labels:
         severity: warning
       annotations:
         summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} would not survive the loss of one voter, node or zone.
-        description: The condition FaultTolerant gives the cause.
+        description: The condition FaultTolerant has the reason {{ $labels.reason }}, and its message gives the cause.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotfaulttolerant
     - alert: KraftQuorumNotSecured
       expr: |-

@@ -19,6 +19,9 @@ spec:
         image: registry.example.com/kraft-operator:0.5.0
         restartPolicy: Always
         command: [/quorum, sync, routes/, /files, --require=routes.yaml, "--health=:8081", --command-config=/etc/orders/client.properties]
+        # Read from a member in this zone. Kubernetes sets the label since 1.35; without it, the sidecar reads in any zone.
+        args: ["--rack=$(ZONE)"]
+        env: [{name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}]
         ports: [{name: sync, containerPort: 8081}]
         # There is no readinessProbe, so that no change of the keys takes all Pods out of service.
         startupProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1, failureThreshold: 600}

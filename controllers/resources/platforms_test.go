@@ -1,0 +1,53 @@
+package resources
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+)
+
+// AKS Automatic rejects a Service whose selector equals another's.
+func TestTheServicesSelectAllMembersWithDifferentSelectors(t *testing.T) {
+	mq := orders("{}")
+	first, second := bootstrap(mq).Spec.Selector, peers(mq).Spec.Selector
+	if maps.Equal(first, second) {
+		t.Errorf("both Services have the selector %v", first)
+	}
+	for _, selector := range []labels.Set{first, second} {
+		if s := selector.AsSelector(); !s.Matches(labels.Set(memberLabels(mq, 1000))) || s.Matches(labels.Set(formatLabels(mq, 0))) {
+			t.Errorf("%v must select members, and no format Pods", selector)
+		}
+	}
+}
+
+func TestPodLevelResourcesReplaceTheDefaultsThatWouldOverrideThem(t *testing.T) {
+	for resources, want := range map[string]string{
+		"{limits: {memory: 2Gi}}":   "100m 256Mi 0",
+		"{limits: {memory: 200Mi}}": "100m 0 0",
+		"{requests: {cpu: 50m}}":    "0 256Mi 512Mi",
+		"{limits: {cpu: 2}}":        "100m 256Mi 512Mi",
+	} {
+		s := render(t, orders("podTemplate: {spec: {resources: "+resources+"}}"))
+		r := s.Voter.Spec.Containers[0].Resources
+		if got := fmt.Sprint(r.Requests.Cpu(), r.Requests.Memory(), r.Limits.Memory()); got != want {
+			t.Errorf("%s: the CPU request, memory request and memory limit are %s, want %s", resources, got, want)
+		}
+		if PlacedAlike("orders", v1alpha1.PoolVoters, s, render(t, orders("{}"))) {
+			t.Errorf("%s counts as placed like the defaults", resources)
+		}
+	}
+}
+
+func TestANewClaimHasTheVolumeAttributesClass(t *testing.T) {
+	pvc := Claim(orders("storage: {volumeAttributesClassName: fast}"), plan.CreateClaim{Name: "c", Initial: testIdentity().Voters}, 1<<30)
+	pvc.Status.ModifyVolumeStatus = &corev1.ModifyVolumeStatus{TargetVolumeAttributesClassName: "earlier", Status: corev1.PersistentVolumeClaimModifyVolumeInfeasible}
+	if c, err := ReadClaim(pvc, ""); err != nil || c.Attributes != (plan.Attributes{Class: "fast"}) {
+		t.Errorf("got %+v, %v, want the class fast, without the state of an earlier class", c.Attributes, err)
+	}
+}
