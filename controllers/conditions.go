@@ -24,6 +24,7 @@ var conditionTable = []struct {
 	{v1alpha1.ConditionFaultTolerant, faultTolerantCondition},
 	{v1alpha1.ConditionPaused, pausedCondition},
 	{v1alpha1.ConditionHibernated, hibernatedCondition},
+	{v1alpha1.ConditionEarlierVolumesFound, earlierVolumesCondition},
 	{v1alpha1.ConditionStalled, stalledCondition},
 	{v1alpha1.ConditionReconciling, reconcilingCondition},
 	{v1alpha1.ConditionReady, readyCondition},
@@ -44,12 +45,15 @@ type conditionFacts struct {
 	formed    bool      // an earlier reconcile has set Bootstrapped
 	done      bool      // the operator has nothing left to do
 	unready   string    // names a member that should be ready and caught up but is not, or is ""
+
+	earlierVolumes string // see scope.earlierVolumes
 }
 
 // setConditions sets the conditions of conditionTable. lastTransitionTime changes only when a
 // condition's status does.
 func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	facts := conditionFactsOf(s.obs, out, next.Conditions)
+	facts.earlierVolumes = s.earlierVolumes
 	for _, row := range conditionTable {
 		c := row.of(facts)
 		if c.status == "" {
@@ -154,10 +158,11 @@ func readyCondition(f conditionFacts) condition {
 	// These steps run without a leader, so their reason is more informative than "no leader".
 	building := reason == v1alpha1.ReasonRecovering ||
 		!f.formed && (reason == v1alpha1.ReasonBootstrapping || reason == v1alpha1.ReasonRestoring)
+	explained := f.out.stalled && !f.out.unchecked
 	switch {
-	case f.available.status == metav1.ConditionUnknown && f.formed && !f.out.stalled:
+	case f.available.status == metav1.ConditionUnknown && f.formed && !explained:
 		return f.available
-	case f.available.status != metav1.ConditionTrue && !want.Paused && !want.Hibernated && !f.out.stalled && !building:
+	case f.available.status != metav1.ConditionTrue && !want.Paused && !want.Hibernated && !explained && !building:
 		return condition{metav1.ConditionFalse, f.available.reason, f.available.message}
 	case !f.done:
 		return condition{metav1.ConditionFalse, reason, f.out.message}

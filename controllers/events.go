@@ -40,6 +40,7 @@ const (
 	eventStorageResized        = "StorageResized"
 	eventStorageDiffers        = "StorageDiffers"
 	eventHibernating           = "Hibernating"
+	eventEarlierVolumesFound   = "EarlierVolumesFound"
 	eventQuorumRecovered       = "QuorumRecovered"
 )
 
@@ -78,6 +79,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	r.announceAvailability(s, old, next)
 	r.announceStorage(s, old.Effective, next.Effective)
 	r.announceBackup(s, old, next)
+	r.announceEarlierVolumes(mq, old, next)
 
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)

@@ -62,6 +62,7 @@ type MetadataQuorumReconciler struct {
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
 	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
 	zones         nodeZones
+	retained      sync.Map // the retained PVs with the quorum's name (a retainedVolumes)
 	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
 	unused        sync.Map // since when each of the quorum's pending PVCs has had no Pod (an unusedClaims)
 	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)
@@ -72,10 +73,10 @@ type MetadataQuorumReconciler struct {
 }
 
 // The operator has no permission to write the spec of its own custom resources. It reads Nodes and
-// PersistentVolumes to detect a disk that was lost with its node or a PVC that is being bound, and events
-// to explain why a Pod does not start; it also runs without those permissions. It needs delete on every
-// kind that it adopts, because clusters that protect owner references, such as OpenShift, require that
-// permission for setting one.
+// PersistentVolumes to detect a disk that was lost with its node, a PVC that is being bound or the volumes of an
+// earlier quorum, and events to explain why a Pod does not start; it also runs without those permissions.
+// It needs delete on every kind that it adopts, because clusters that protect owner references,
+// such as OpenShift, require that permission for setting one.
 //
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums,verbs=get;list;watch
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums/status,verbs=update
@@ -184,6 +185,7 @@ func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
 	r.poller.forget(key)
 	r.acted.Delete(key)
 	r.down.Delete(key)
+	r.retained.Delete(key)
 	r.secrets.Delete(key)
 	r.unused.Delete(key)
 	r.warnings.Delete(key)

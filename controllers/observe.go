@@ -43,8 +43,10 @@ type scope struct {
 	security  *security // nil: the quorum has no certificates
 	backup    backup
 
-	labels     map[types.UID]map[string]string // labels to restore, by object
-	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
+	labels map[types.UID]map[string]string // labels to restore, by object
+	// earlierVolumes is the warning about the PVs of an earlier quorum with this name, or "".
+	earlierVolumes string
+	recoveries     []v1alpha1.QuorumRecovery // for this quorum, oldest first
 
 	// responses has one entry for each target, which is nil if the target did not respond. The field answers
 	// holds only the valid responses.
@@ -110,6 +112,8 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeClaims,         // needs the identity record
 		r.observeRevisions,      // needs the cluster ID and the pinned image
 		r.observePods,           // needs the PVCs and the wanted revision
+		r.observeAdoption,       // needs the Pods
+		r.observeEarlierVolumes, // needs the PVCs
 		r.observeBackup,         // needs the backup's Pod, which observePods finds
 		r.observeQuorum,         // needs the Pods' addresses; runs late, so that the responses are fresh
 		r.observeBackupProgress, // needs the leader's response

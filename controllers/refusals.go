@@ -107,6 +107,7 @@ type outcome struct {
 	reason, message string
 	stalled         bool
 	failed          bool // an action of the step was rejected or failed
+	unchecked       bool // the stall is from an earlier reconcile, and does not explain why there is no leader now
 }
 
 // refusedPoll is the minimum delay before retrying a rejected step that needs a user's action.

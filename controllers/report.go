@@ -135,10 +135,12 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	case o.Now.Sub(next.FailingSince.Time) > o.Want.MemberTimeout:
 		out.stalled = true
 	}
+	out = keepStall(s.mq, next.Members, out)
 	next.Rollout = rolloutStatus(s, out, next.Rollout)
 	setConditions(&next, s, out)
 	reportSecurity(&next, s)
 	reportBackup(&next, s)
+	reportFirstStart(&next, o)
 	if c := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionSecured); c != nil && c.Reason == v1alpha1.ReasonMoving && o.Want.Hibernated {
 		c.Reason, c.Message = v1alpha1.ReasonHibernated, "the members load their certificates when they start"
 	}
@@ -244,7 +246,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 		}
 		s := v1alpha1.MemberStatus{
 			NodeID: m.NodeID, Role: v1alpha1.RoleObserver, Claim: m.Claim, LogEndOffset: -1, Lag: lagOf(o.View, m.Progress),
-			CaughtUp: plan.CaughtUp(o, m.NodeID),
+			CaughtUp: plan.CaughtUp(o, m.NodeID), Reason: plan.Failure(o, m),
 		}
 		if m.Voter {
 			s.Role = v1alpha1.RoleVoter
@@ -255,7 +257,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 			s.Zone = m.Progress.Zone
 		}
 		if p := m.Pod; p == nil {
-			s.Message = "there is no Pod"
+			s.Message = cmp.Or(plan.FormatProgress(o, m.NodeID), "there is no Pod")
 			if results.OverQuota(o, m.NodeID) {
 				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, oldQuotaMessage
 			}
@@ -360,7 +362,11 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 // memoryOf reads the planner's Memory from the status.
 func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	var voters, withoutPod, overQuota []int32
+	failures := map[int32]string{}
 	for _, s := range mq.Status.Members {
+		if s.Reason != "" && s.Reason != v1alpha1.ReasonQuotaExceeded && mq.Status.ObservedGeneration == mq.Generation {
+			failures[s.NodeID] = s.Reason
+		}
 		if s.Role == v1alpha1.RoleVoter {
 			voters = append(voters, s.NodeID)
 		}
@@ -372,6 +378,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		}
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
+	m.Failures = failures
 	m.Bootstrapped = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
 	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation

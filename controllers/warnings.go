@@ -21,6 +21,8 @@ const (
 	// claimWarningAge is how long a PVC may be pending before its events are first read. It is shorter,
 	// because a wrong StorageClass is a common mistake that only an event names.
 	claimWarningAge = 15 * time.Second
+	// provisionerGrace is how long a storage driver may ignore a PVC before the status names it.
+	provisionerGrace = time.Minute
 	// warningTimeout limits the requests for events. It is short, because they only improve a message.
 	warningTimeout = 2 * time.Second
 )
@@ -60,7 +62,7 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 		if !c.Pending || s.obs.Now.Sub(c.Created) < claimWarningAge {
 			continue
 		}
-		if w := read(c.UID, claimWarning); w.word != "" {
+		if w := read(c.UID, func(events []eventsv1.Event) *eventsv1.Event { return claimWarning(events, s.obs.Now) }); w.word != "" {
 			c.Problem = w.word + ": " + w.sentence
 			unbound[c.Name] = true
 		}
@@ -119,12 +121,31 @@ func podWarning(events []eventsv1.Event) *eventsv1.Event {
 
 // claimWarning returns a pending PVC's newest failure. Later normal events only announce the next
 // attempt. Kubernetes reports the lack of a matching volume as the normal event FailedBinding.
-func claimWarning(events []eventsv1.Event) *eventsv1.Event {
-	i := slices.IndexFunc(events, func(e eventsv1.Event) bool { return e.Type == corev1.EventTypeWarning || e.Reason == "FailedBinding" })
-	if i < 0 {
+//
+// A storage driver that is not installed reports nothing. The only evidence is then the normal event with
+// which Kubernetes hands the PVC over to that driver. It also outdates the failures before it.
+func claimWarning(events []eventsv1.Event, now time.Time) *eventsv1.Event {
+	var handover *eventsv1.Event
+	if i := slices.IndexFunc(events, func(e eventsv1.Event) bool { return e.Reason == plan.ProblemNoProvisioner }); i >= 0 {
+		handover = &events[i]
+	}
+	failure := slices.IndexFunc(events, func(e eventsv1.Event) bool { return e.Type == corev1.EventTypeWarning || e.Reason == "FailedBinding" })
+	if failure >= 0 && (handover == nil || !lastSeen(&events[failure]).Before(firstSeen(handover))) {
+		return &events[failure]
+	}
+	driverResponded := slices.ContainsFunc(events, func(e eventsv1.Event) bool { return e.Reason == "Provisioning" })
+	if handover == nil || driverResponded || now.Sub(firstSeen(handover)) < provisionerGrace {
 		return nil
 	}
-	return &events[i]
+	return handover
+}
+
+// firstSeen returns when an event first occurred.
+func firstSeen(e *eventsv1.Event) time.Time {
+	if !e.DeprecatedFirstTimestamp.IsZero() {
+		return e.DeprecatedFirstTimestamp.Time
+	}
+	return e.EventTime.Time
 }
 
 // lastSeen returns when an event last occurred. The kubelet still writes the deprecated fields.

@@ -3,6 +3,7 @@ package controllers
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,5 +62,43 @@ func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 				t.Errorf("three passes read events %d times, want %d", c.api.reads, c.reads)
 			}
 		})
+	}
+}
+
+func TestAPendingClaimNamesAMissingStorageDriver(t *testing.T) {
+	event := func(kind, reason, note string, first, last time.Duration) eventsv1.Event {
+		return eventsv1.Event{
+			Type: kind, Reason: reason, Note: note,
+			DeprecatedFirstTimestamp: metav1.NewTime(passTime.Add(-first)), DeprecatedLastTimestamp: metav1.NewTime(passTime.Add(-last)),
+		}
+	}
+	handover := func(age time.Duration) eventsv1.Event {
+		return event("Normal", "ExternalProvisioning", "Waiting for the external provisioner 'ebs.csi.aws.com'", age, 0)
+	}
+	noClass := event("Normal", "FailedBinding", "no storage class is set", time.Hour, 5*time.Minute)
+	const missing = "'ebs.csi.aws.com'); install the storage driver of StorageClass gp2"
+	for name, c := range map[string]struct {
+		events    []eventsv1.Event
+		says, not string
+	}{
+		"the driver is missing":          {events: []eventsv1.Event{handover(2 * time.Minute)}, says: missing, not: "add capacity"},
+		"the class was made the default": {events: []eventsv1.Event{noClass, handover(2 * time.Minute)}, says: missing, not: "no storage class"},
+		"the driver may still respond":   {events: []eventsv1.Event{noClass, handover(time.Second)}, not: "has no volume"},
+		"the driver is slow": {
+			events: []eventsv1.Event{handover(2 * time.Minute), event("Normal", "Provisioning", "", time.Minute, time.Minute)}, not: "has no volume",
+		},
+		"the driver fails": {
+			events: []eventsv1.Event{handover(2 * time.Minute), event("Warning", "ProvisioningFailed", "no quota", time.Minute, time.Minute)},
+			says:   "no quota", not: "install",
+		},
+	} {
+		s := trouble(forming(corev1.PodPending, corev1.PodSucceeded, corev1.PodSucceeded))
+		claim := &s.obs.Claims[0]
+		claim.Pending, claim.Class = true, "gp2"
+		s.obs.FormatPods[0].Created = passTime.Add(-time.Hour)
+		(&MetadataQuorumReconciler{APIReader: &eventReader{events: c.events}}).observeWarnings(t.Context(), s)
+		if got := plan.Next(s.obs).Message; !strings.Contains(got, c.says) || strings.Contains(got, c.not) {
+			t.Errorf("%s: got %q, want %q and not %q", name, got, c.says, c.not)
+		}
 	}
 }

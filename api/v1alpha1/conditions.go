@@ -28,6 +28,9 @@ const (
 	// ConditionHibernated means that spec.hibernated is set and all members have stopped. It is absent
 	// otherwise.
 	ConditionHibernated = "Hibernated"
+	// ConditionEarlierVolumesFound means that the quorum was created although retained PVs of an earlier quorum
+	// with its name exist. It is absent otherwise. Ready does not depend on it.
+	ConditionEarlierVolumesFound = "EarlierVolumesFound"
 )
 
 // Reasons that say what the operator is doing. The planner chooses one in each reconcile, and
@@ -44,7 +47,8 @@ const (
 	ReasonHibernating = "Hibernating"
 	// ReasonHibernated: spec.hibernated is set, and all members have stopped.
 	ReasonHibernated = "Hibernated"
-	// ReasonBootstrapping: the operator is creating the identity ConfigMap, the PVCs or the first Pods.
+	// ReasonBootstrapping: the operator is creating the identity ConfigMap, the PVCs or the first Pods,
+	// or waiting for those Pods to start and elect a leader.
 	ReasonBootstrapping = "Bootstrapping"
 	// ReasonApplying: the operator is writing shared objects or a revision.
 	ReasonApplying = "Applying"
@@ -149,6 +153,8 @@ const (
 	ReasonIdentityConflict = "IdentityConflict"
 	// ReasonClaimsMissing: no PVCs exist for the cluster that spec.clusterID names.
 	ReasonClaimsMissing = "ClaimsMissing"
+	// ReasonAdoptionUnfinished: kubectl quorum adopt has left PVCs, so the operator does not create an empty quorum.
+	ReasonAdoptionUnfinished = "AdoptionUnfinished"
 	// ReasonClaimOutdated: a pending PVC was created for another spec, and the operator cannot be sure that
 	// deleting it erases no volume.
 	ReasonClaimOutdated = "ClaimOutdated"
@@ -232,7 +238,7 @@ const (
 	ReasonZonesUnknown = "ZonesUnknown"
 )
 
-// Reasons of Ready, Bootstrapped and QuorumAvailable that do not come from the planner.
+// Reasons of Ready, Bootstrapped, QuorumAvailable and EarlierVolumesFound that do not come from the planner.
 const (
 	// ReasonAvailable: QuorumAvailable=True.
 	ReasonAvailable = "Available"
@@ -241,6 +247,8 @@ const (
 	ReasonNoMajorityReady = "NoMajorityReady"
 	// ReasonBootstrapped: Bootstrapped=True.
 	ReasonBootstrapped = "Bootstrapped"
+	// ReasonVolumesNotAdopted: EarlierVolumesFound=True.
+	ReasonVolumesNotAdopted = "VolumesNotAdopted"
 	// ReasonMembersNotReady: the spec is in effect, but a member is not ready or not caught up.
 	ReasonMembersNotReady = "MembersNotReady"
 	// ReasonActionFailed: an action of the last reconcile failed, and the operator retries it.

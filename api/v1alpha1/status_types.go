@@ -69,7 +69,7 @@ type MetadataQuorumStatus struct {
 	// +optional
 	FailingSince *metav1.Time `json:"failingSince,omitempty"`
 	// Conditions holds Ready, Reconciling, Stalled, Bootstrapped, QuorumAvailable, SafeToRestart,
-	// FaultTolerant, Secured, BackedUp and Paused.
+	// FaultTolerant, Secured, BackedUp, Paused, Hibernated and EarlierVolumesFound.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -283,7 +283,8 @@ type MemberStatus struct {
 	LogEndOffset int64 `json:"logEndOffset"`
 	// Lag is the number of offsets that the member is behind the leader, or -1 if unknown.
 	Lag int64 `json:"lag"`
-	// Reason is QuotaExceeded while the member has no Pod because a ResourceQuota rejected it.
+	// Reason is QuotaExceeded while the member has no Pod because a ResourceQuota rejected it. After one of
+	// its Pods has failed, it names that failure, such as FormatFailed, until a retry succeeds or the spec changes.
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// Readers is the number of consumers that read from the member. It is absent if the

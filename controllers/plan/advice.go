@@ -112,6 +112,7 @@ func (o Observation) stuckFormatAdvice(c *Claim, p *FormatPod) string {
 	switch {
 	case replaceable && o.misplaced(c, p):
 		return ". The PVC was bound under an earlier spec, and no node that the spec now allows can mount it. " + o.howToReplace(c)
+	case c.lacksProvisioner(): // describeProblem has the advice
 	case !o.Identity.Sealed && len(o.Identity.Voters) > 1:
 		return ". No member starts until every voter has a node and a volume: correct the spec, add capacity, or lower voters.replicas"
 	}

@@ -43,7 +43,7 @@ func bootstrap(o Observation) (Step, bool) {
 
 // bootstrapRules are the rules of each stage. The first that applies decides.
 var bootstrapRules = map[stage][]func(Observation) (Step, bool){
-	stageUnrecorded:  {createIdentity},
+	stageUnrecorded:  {unfinishedAdoption, createIdentity},
 	stageForming:     {replan, sealFormatted, initialClaims, restoring, format},
 	stageSealedEarly: {unseal},
 	stageSealRemoved: {seal}, // with only the PVCs that remain
@@ -243,7 +243,7 @@ func format(o Observation) (Step, bool) {
 		s.Actions = acts
 		return s, ok
 	case stuck != "":
-		s, ok := stall(v1alpha1.ReasonMemberNotReady, "%s", stuck)
+		s, ok := stall(v1alpha1.ReasonMemberNotReady, "%s%s", stuck, harmlessRestarts(o))
 		s.Actions = acts
 		return s, ok
 	case len(acts) > 0:
@@ -251,9 +251,38 @@ func format(o Observation) (Step, bool) {
 	case len(waits) > 0 && o.Revision.Invalid != "":
 		return invalidTemplate(o)
 	case len(waits) > 0:
-		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s", list(waits), cause)
+		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s%s", list(waits), cause, harmlessRestarts(o))
 	}
 	return Step{}, false
+}
+
+// keepsPlace reports whether a format Pod has succeeded, and only waits for the others. The kubelet restarts it meanwhile.
+func (p FormatPod) keepsPlace() bool {
+	return p.Phase == corev1.PodSucceeded && p.Repeats && !p.Terminating
+}
+
+// harmlessRestarts explains the format Pods that look broken in kubectl get pods, or returns "" if there are none.
+func harmlessRestarts(o Observation) string {
+	if !slices.ContainsFunc(o.FormatPods, FormatPod.keepsPlace) {
+		return ""
+	}
+	return ". The format Pods that have succeeded keep their voters' places meanwhile; their restarts and CrashLoopBackOff are harmless"
+}
+
+// FormatProgress describes a member's format Pod for the status, or returns "" if it has none.
+func FormatProgress(o Observation, nodeID int32) string {
+	switch p := o.formatPod(nodeID); {
+	case p == nil:
+		return ""
+	case p.keepsPlace():
+		return fmt.Sprintf("Pod %s has formatted the PVC, and waits for the other voters; its restarts are harmless", p.Name)
+	case p.Phase == corev1.PodSucceeded:
+		return fmt.Sprintf("Pod %s has prepared the PVC", p.Name)
+	case p.Phase == corev1.PodFailed:
+		return fmt.Sprintf("Pod %s could not prepare the PVC%s", p.Name, parenthesis(p.Token, p.Problem))
+	default:
+		return fmt.Sprintf("waiting for Pod %s to prepare the PVC%s", p.Name, parenthesis(p.Problem))
+	}
 }
 
 // formatsOnLostNode reports whether a format Pod is still terminating long after its grace period.

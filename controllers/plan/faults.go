@@ -86,6 +86,14 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 // ProblemVolumeNotBound is the Problem of a Pod whose PVC reports one, while the scheduler still waits.
 const ProblemVolumeNotBound = "VolumeNotBound"
 
+// ProblemNoProvisioner starts the Problem of a PVC whose storage driver does not respond. It is the reason of the
+// event that names the driver.
+const ProblemNoProvisioner = "ExternalProvisioning"
+
+func (c *Claim) lacksProvisioner() bool {
+	return c.Pending && strings.HasPrefix(c.Problem, ProblemNoProvisioner)
+}
+
 // describeProblem formats what the kubelet or the scheduler reports about a Pod. It adds what the Pod's
 // PVC reports, and names the fields of the spec that may be wrong.
 func (o Observation) describeProblem(problem, detail, claim string) string {
@@ -96,6 +104,9 @@ func (o Observation) describeProblem(problem, detail, claim string) string {
 	c := o.claim(claim)
 	unschedulable := problem == corev1.PodReasonUnschedulable
 	switch {
+	case c != nil && problem != "" && c.lacksProvisioner():
+		text += fmt.Sprintf("; PVC %s has no volume%s; install the storage driver of StorageClass %s, or set another spec.storage.storageClassName",
+			c.Name, parenthesis(c.Problem), c.Class)
 	case c != nil && c.Pending && problem != "" && (c.Problem != "" || strings.Contains(detail, "PersistentVolumeClaim")):
 		text += fmt.Sprintf("; PVC %s has no volume%s; check storageClassName (%s), accessMode and size in spec.storage",
 			c.Name, parenthesis(c.Problem), cmp.Or(c.Class, "not set, and the cluster has no default"))

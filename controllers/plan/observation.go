@@ -22,6 +22,9 @@ type Observation struct {
 	Unreadable string
 	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts
 	Pods       []Pod   // member Pods, by node ID and name
+	// AdoptionClaims are the PVCs that `kubectl quorum adopt` has created and not yet given to a voter, by
+	// name. They are observed only if CreatesIdentity says so.
+	AdoptionClaims []string
 	// FormatPods are the Pods that format PVCs, by node ID.
 	FormatPods []FormatPod
 	// RecoverPods are the one-shot Pods that run `quorum recover`.
@@ -471,6 +474,8 @@ type Memory struct {
 	// WithoutPod are the members that had no Pod in the last reconcile. OverQuota are those of them whose
 	// Pod a ResourceQuota rejected. Both come from status.members.
 	WithoutPod, OverQuota []int32
+	// Failures holds the last result of Failure by node ID, from status.members. A new spec empties it.
+	Failures map[int32]string
 	// Committed is the highest high watermark seen at a leader, and its epoch.
 	Committed struct {
 		Epoch  int32

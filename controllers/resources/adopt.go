@@ -54,6 +54,11 @@ func VolumeClaim(mq *v1alpha1.MetadataQuorum, pv *corev1.PersistentVolume) *core
 	}
 }
 
+// IsVolumeClaim reports whether VolumeClaim has built this PVC, and MarkAdopted has not yet made it a voter's disk.
+func IsVolumeClaim(quorum string, pvc *corev1.PersistentVolumeClaim) bool {
+	return pvc.Name == AdoptedClaimName(quorum, pvc.Spec.VolumeName) && pvc.Annotations[v1alpha1.AnnotationClusterID] == ""
+}
+
 // VerifyPod builds a Pod that mounts a PVC read-only, and prints what `quorum verify` finds on it. It has the members' user
 // and may run on their nodes, but is not spread like them. assignedIDs is as for UnsetAssignedIDs.
 func VerifyPod(mq *v1alpha1.MetadataQuorum, claim string, assignedIDs bool) (*corev1.Pod, error) {
