@@ -12,8 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -24,11 +22,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
-// adoption is one run of `kubectl quorum adopt`. adopt_read.go reads the volumes, and adopt_choose.go chooses among them.
+// adoption is one run of `kubectl quorum adopt`. adopt_survey.go finds the volumes and what is in their way, adopt_read.go reads
+// them, and adopt_choose.go chooses among them.
 type adoption struct {
 	*cluster
 	name            string
 	withoutMajority bool
+	dryRun          bool
 	timeout         time.Duration
 	asJSON          func() bool
 }
@@ -41,12 +41,14 @@ func newAdopt(c *cluster) *cobra.Command {
 		Long: `Bring back a quorum whose PVCs are gone from its PersistentVolumes. Apply its manifest with spec.paused: true first, with
 the same name and namespace as before, and remove that field afterwards.
 
-The command sets the reclaim policy of every candidate to Retain, and reads each in a Pod that mounts it read-only. It creates
-PVCs for the volumes of the newest voter set, and leaves the others as they are. It refuses if it finds no majority of those
-voters, or more than one history. After an interruption, run it again.
+The command first shows what the free candidates hold. For that it sets their reclaim policy to Retain, and reads each in a Pod
+that mounts it read-only. It then creates PVCs for the volumes of the newest voter set, and leaves the others as they are. It
+refuses if it finds no majority of those voters, or more than one history. If another quorum runs under the name, it sets Retain on
+that quorum's PVs too, and prints the commands that stop it. After an interruption, run it again.
 
 The candidates are the PVs that you name, or else those whose claimRef names a PVC of this quorum.`,
-		Example: `  kubectl quorum adopt orders
+		Example: `  kubectl quorum adopt orders --dry-run
+  kubectl quorum adopt orders
   kubectl quorum adopt orders pv-a pv-b pv-c`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -56,7 +58,8 @@ The candidates are the PVs that you name, or else those whose claimRef names a P
 		},
 	}
 	cmd.Flags().BoolVar(&a.withoutMajority, "without-majority", false, "also adopt a minority of the voters, so that a QuorumRecovery can use it")
-	cmd.Flags().DurationVar(&a.timeout, "timeout", 5*time.Minute, "how long to wait for the Pods that read the volumes to start")
+	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show what the free volumes hold; this still runs the Pods that read them, and sets Retain")
+	cmd.Flags().DurationVar(&a.timeout, "timeout", 5*time.Minute, "how long to wait for the Pod that reads a volume to start")
 	a.asJSON = remote.JSONFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		a.name = strings.TrimPrefix(args[0], "mq/")
@@ -69,158 +72,145 @@ The candidates are the PVs that you name, or else those whose claimRef names a P
 }
 
 func (a *adoption) run(ctx context.Context, named []string) error {
-	candidates, err := a.retainCandidates(ctx, named)
+	s, err := a.survey(ctx, named)
 	if err != nil {
 		return err
 	}
-	mq, err := a.pausedQuorum(ctx, candidates)
+	if err := a.worthReading(s); err != nil {
+		return err
+	}
+	if err := a.retainAll(ctx, s.free); err != nil {
+		return err
+	}
+	if err := a.awaitOperator(ctx, s); err != nil {
+		return err
+	}
+	volumes, err := a.readAll(ctx, s)
 	if err != nil {
 		return err
 	}
-	volumes, err := a.readAll(ctx, mq, candidates)
-	if err == nil {
-		err = a.adopt(ctx, mq, candidates, volumes)
+	switch {
+	case a.dryRun:
+	case s.blocked():
+		err = a.makeWay(ctx, s, volumes)
+	default:
+		err = a.adopt(ctx, s, volumes)
 	}
-	unused := slices.DeleteFunc(slices.Clone(candidates), func(pv corev1.PersistentVolume) bool {
-		return slices.ContainsFunc(volumes, func(v *volume) bool { return v.Name == pv.Name && v.Adopted })
+	return errors.Join(err, a.print(s, volumes, err))
+}
+
+// awaitOperator waits until the status has the image that the operator chooses. It refuses a quorum that is about to be created.
+func (a *adoption) awaitOperator(ctx context.Context, s *survey) error {
+	if !s.hasCluster() && !s.paused() {
+		return fmt.Errorf("%s is not ready to adopt volumes. First apply the manifest with spec.paused: true; then run this command again", a.name)
+	}
+	return a.poll(ctx, time.Minute, func() (string, error) {
+		if s.hasCluster() || s.mq.Status.ObservedGeneration == s.mq.Generation {
+			return "", nil
+		}
+		return "the operator to see that " + a.name + " is paused", a.Get(ctx, client.ObjectKeyFromObject(s.mq), s.mq)
 	})
-	return errors.Join(err, a.releaseAll(context.WithoutCancel(ctx), unused), a.print(volumes, err))
 }
 
-// retainCandidates returns the PVs to read. It sets the policy Retain on them, and on all other PVs of the quorum, because
-// the next step may be to delete their PVCs.
-func (a *adoption) retainCandidates(ctx context.Context, named []string) ([]corev1.PersistentVolume, error) {
-	var all corev1.PersistentVolumeList
-	if err := a.List(ctx, &all); err != nil {
-		return nil, fmt.Errorf("list PVs: %w", err)
+// makeWay returns an error with the steps that remove the current quorum and its PVCs, unless the volumes do not justify that.
+func (a *adoption) makeWay(ctx context.Context, s *survey, volumes []*volume) error {
+	if len(s.named) == 0 && s.intact() && !slices.ContainsFunc(volumes, s.mayHoldOtherCluster) {
+		return a.nothingToAdopt(s, "the free volumes hold no records of another cluster")
 	}
-	labelled, err := a.labelledClaims(ctx)
-	if err != nil {
-		return nil, err
+	if err := a.retainAll(ctx, s.related); err != nil { // the advice below deletes their PVCs
+		return err
 	}
-	var candidates []corev1.PersistentVolume
-	for _, pv := range all.Items {
-		ref := pv.Spec.ClaimRef
-		ofQuorum := ref != nil && ref.Namespace == a.namespace && (resources.IsClaimName(a.name, ref.Name) || slices.Contains(labelled, ref.Name))
-		isNamed := slices.Contains(named, pv.Name)
-		if ofQuorum || isNamed {
-			if err := a.retain(ctx, &pv); err != nil {
-				return nil, err
-			}
+	next := "this command again"
+	if s.intact() { // only the free volumes can replace it, so check them first
+		candidates := slices.Clone(volumes)
+		if len(s.named) == 0 {
+			candidates = slices.DeleteFunc(candidates, func(v *volume) bool { return !s.mayHoldOtherCluster(v) })
 		}
-		if isNamed || (ofQuorum && len(named) == 0) {
-			candidates = append(candidates, pv)
+		if _, err := a.choose(&s.mq.Spec, candidates); err != nil {
+			return err
 		}
-	}
-	for _, name := range named {
-		if !slices.ContainsFunc(candidates, func(pv corev1.PersistentVolume) bool { return pv.Name == name }) {
-			return nil, fmt.Errorf("there is no PV %s: kubectl get pv lists them", name)
+		args := names(candidates)
+		if a.withoutMajority {
+			args = append(args, "--without-majority")
 		}
+		next = a.command(args...)
 	}
-	if len(candidates) == 0 {
-		return nil, fmt.Errorf("no PV's claimRef names a PVC of %s in namespace %s: find the volumes with kubectl get pv, and run %s",
-			a.name, a.namespace, a.usage())
-	}
-	return candidates, nil
+	return a.inTheWay(s, next)
 }
 
-func (a *adoption) retain(ctx context.Context, pv *corev1.PersistentVolume) error {
+// inTheWay returns an error with the steps that free the name and the volumes. next is what to run afterwards.
+func (a *adoption) inTheWay(s *survey, next string) error {
+	situation := a.name + " is not ready to adopt volumes"
+	if s.intact() {
+		situation = fmt.Sprintf("%s runs cluster %s. An adoption replaces that cluster and its records", a.name, s.mq.Status.ClusterID)
+	}
+	var steps []string
+	if s.hasCluster() {
+		steps = append(steps, "stop the current quorum with "+shellquote.Command("kubectl delete mq -n %s %s --cascade=foreground", a.namespace, a.name))
+	}
+	if len(s.claims) > 0 {
+		steps = append(steps, "free the volumes with "+shellquote.Command("kubectl delete pvc -n %s %s --ignore-not-found", a.namespace, s.claims))
+	}
+	if s.hasCluster() || !s.paused() {
+		steps = append(steps, "apply the manifest with spec.paused: true")
+	}
+	return fmt.Errorf("%s. Its PVs have the reclaim policy Retain, so their data stays. To go on, first %s; then run %s",
+		situation, strings.Join(steps, "; then "), next)
+}
+
+func (a *adoption) retainAll(ctx context.Context, pvs []corev1.PersistentVolume) error {
+	for _, pv := range pvs {
+		if err := a.retain(ctx, pv.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retain sets the reclaim policy of a PV. It reads the PV first, because a tool that manages it may have reset the policy.
+func (a *adoption) retain(ctx context.Context, name string) error {
+	var pv corev1.PersistentVolume
+	if err := a.Get(ctx, client.ObjectKey{Name: name}, &pv); err != nil {
+		return fmt.Errorf("get PV %s: %w", name, err)
+	}
 	if pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
 		return nil
 	}
 	patch := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`))
-	if err := a.Patch(ctx, pv, patch); err != nil {
-		return fmt.Errorf("set the reclaim policy of PV %s to Retain: %w", pv.Name, err)
+	if err := a.Patch(ctx, &pv, patch); err != nil {
+		return fmt.Errorf("set the reclaim policy of PV %s to Retain: %w", name, err)
 	}
-	fmt.Fprintf(a.progress, "PV %s now has the reclaim policy Retain\n", pv.Name)
+	fmt.Fprintf(a.progress, "PV %s now has the reclaim policy Retain\n", name)
 	return nil
 }
 
-func (a *adoption) labelledClaims(ctx context.Context) ([]string, error) {
-	var list corev1.PersistentVolumeClaimList
-	if err := a.List(ctx, &list, client.InNamespace(a.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: a.name}); err != nil {
-		return nil, fmt.Errorf("list PVCs: %w", err)
-	}
-	var names []string
-	for _, pvc := range list.Items {
-		names = append(names, pvc.Name)
-	}
-	return names, nil
-}
-
-// pausedQuorum returns the MetadataQuorum if it is paused and has no cluster yet, and no other PVC holds a candidate.
-// Otherwise its error lists the steps that lead there.
-func (a *adoption) pausedQuorum(ctx context.Context, candidates []corev1.PersistentVolume) (*v1alpha1.MetadataQuorum, error) {
-	mq := &v1alpha1.MetadataQuorum{}
-	err := a.Get(ctx, client.ObjectKey{Namespace: a.namespace, Name: a.name}, mq)
-	exists := !apierrors.IsNotFound(err)
-	if exists && err != nil {
-		return nil, fmt.Errorf("get MetadataQuorum %s: %w", a.name, err)
-	}
-	claims, err := a.claimsInTheWay(ctx, candidates)
+// adopt chooses the volumes, and gives them to the voters. It creates all PVCs before it marks the first. After an
+// interruption, an unmarked one then keeps the operator from starting the quorum.
+func (a *adoption) adopt(ctx context.Context, s *survey, volumes []*volume) error {
+	h, err := a.choose(&s.mq.Spec, volumes)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	hasCluster := mq.Status.ClusterID != "" || meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
-	var steps []string
-	if hasCluster {
-		steps = append(steps, shellquote.Command("stop the current quorum with kubectl delete mq -n %s %s --cascade=foreground", a.namespace, a.name))
-	}
-	if len(claims) > 0 {
-		steps = append(steps, shellquote.Command("free the volumes with kubectl delete pvc -n %s %s --ignore-not-found", a.namespace, claims))
-	}
-	if hasCluster || !*v1alpha1.Resolve(&mq.Spec).Paused {
-		steps = append(steps, "apply the manifest with spec.paused: true")
-	}
-	if len(steps) > 0 {
-		return nil, fmt.Errorf("%s is not ready to adopt volumes. Its PVs have the reclaim policy Retain, so their data stays. First %s; "+
-			"then run this command again", a.name, strings.Join(steps, "; then "))
-	}
-	// The operator chooses the image, and reports it in the status.
-	err = a.poll(ctx, time.Minute, func() (string, error) {
-		if mq.Status.ObservedGeneration == mq.Generation {
-			return "", nil
-		}
-		return "the operator to see that " + a.name + " is paused", a.Get(ctx, client.ObjectKeyFromObject(mq), mq)
-	})
-	return mq, err
-}
-
-// claimsInTheWay returns the quorum's PVCs, and others that are bound to a candidate. It leaves out those of an interrupted run.
-func (a *adoption) claimsInTheWay(ctx context.Context, candidates []corev1.PersistentVolume) ([]string, error) {
-	names, err := a.labelledClaims(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, pv := range candidates {
-		ref := pv.Spec.ClaimRef
-		if ref == nil {
+	for _, pv := range s.free {
+		if !slices.Contains(names(h.voters), pv.Name) {
 			continue
 		}
-		var pvc corev1.PersistentVolumeClaim
-		err := a.Get(ctx, client.ObjectKey{Namespace: ref.Namespace, Name: ref.Name}, &pvc)
-		switch {
-		case client.IgnoreNotFound(err) != nil:
-			return nil, fmt.Errorf("get PVC %s of PV %s: %w", ref.Name, pv.Name, err)
-		case err != nil, pvc.Spec.VolumeName != pv.Name: // the PV is released
-		case pvc.Namespace != a.namespace:
-			return nil, fmt.Errorf("PV %s is in use by PVC %s in namespace %s: name only volumes that are free", pv.Name, pvc.Name, pvc.Namespace)
-		case pvc.Name != resources.AdoptedClaimName(a.name, pv.Name) && !slices.Contains(names, pvc.Name):
-			names = append(names, pvc.Name)
+		if err := a.bind(ctx, s.mq, &pv); err != nil {
+			return err
 		}
 	}
-	return names, nil
-}
-
-// adopt chooses the volumes, and turns their PVCs into the voters'.
-func (a *adoption) adopt(ctx context.Context, mq *v1alpha1.MetadataQuorum, candidates []corev1.PersistentVolume, volumes []*volume) error {
-	h, err := a.choose(&mq.Spec, volumes)
+	now, err := a.survey(ctx, s.named)
 	if err != nil {
 		return err
 	}
-	if _, err := a.pausedQuorum(ctx, candidates); err != nil { // a GitOps tool may have resumed it meanwhile
-		return err
+	if now.blocked() || !now.paused() {
+		return errors.New("the quorum was resumed or changed meanwhile, perhaps by a GitOps tool: run this command again")
 	}
+	return a.mark(ctx, s.mq, h)
+}
+
+// mark turns the PVCs of a history's volumes into the voters'.
+func (a *adoption) mark(ctx context.Context, mq *v1alpha1.MetadataQuorum, h history) error {
 	var voters []plan.InitialVoter
 	for _, key := range h.newest.Voters {
 		// A voter without a volume gets the name of a PVC that does not exist, so the operator replaces its disk.
@@ -250,7 +240,12 @@ func (a *adoption) adopt(ctx context.Context, mq *v1alpha1.MetadataQuorum, candi
 }
 
 // print shows what the volumes hold and, unless the adoption has failed, the next step.
-func (a *adoption) print(volumes []*volume, failure error) error {
+func (a *adoption) print(s *survey, volumes []*volume, failure error) error {
+	if a.dryRun {
+		for _, pv := range s.held {
+			volumes = append(volumes, &volume{Name: pv.Name, Unread: true, Note: "in use by PVC " + pv.Spec.ClaimRef.Name})
+		}
+	}
 	if len(volumes) == 0 {
 		return nil
 	}
@@ -270,7 +265,11 @@ func (a *adoption) print(volumes []*volume, failure error) error {
 	if err := t.Flush(); err != nil || failure != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "\nTo start %s on the adopted volumes, apply its manifest without spec.paused.\n", a.name)
+	next := fmt.Sprintf("To start %s on the adopted volumes, apply its manifest without spec.paused.", a.name)
+	if a.dryRun {
+		next = "Nothing was adopted. To go on, run this command without --dry-run."
+	}
+	_, err := fmt.Fprintf(a.out, "\n%s\n", next)
 	return err
 }
 

@@ -12,6 +12,8 @@ import (
 	"time"
 	"unicode"
 
+	"golang.org/x/sync/errgroup"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -26,44 +28,139 @@ import (
 
 // This file binds each candidate PV to a PVC, and reads it with `quorum verify` in a Pod of the same name.
 
-// readAll reads the candidates at the same time. It leaves their PVCs, but no Pod.
-func (a *adoption) readAll(ctx context.Context, mq *v1alpha1.MetadataQuorum, candidates []corev1.PersistentVolume) ([]*volume, error) {
-	if err := a.releaseAll(ctx, candidates); err != nil { // what an interrupted run has left
-		return nil, err
+// readAll reads the free candidates, and leaves no Pod or PVC. Under a ResourceQuota it reads one at a time, so that it
+// needs no more room than a member does.
+func (a *adoption) readAll(ctx context.Context, s *survey) ([]*volume, error) {
+	if len(s.free) == 0 {
+		return nil, nil
+	}
+	for _, pv := range s.leftovers {
+		if err := a.release(ctx, &pv); err != nil {
+			return nil, err
+		}
+	}
+	// The operator creates no ServiceAccount for a paused quorum. It takes this one over when the quorum is resumed.
+	if err := a.Create(ctx, resources.Account(s.mq)); client.IgnoreAlreadyExists(err) != nil {
+		return nil, fmt.Errorf("create the members' ServiceAccount: %w", err)
+	}
+	var quotas corev1.ResourceQuotaList
+	if err := a.List(ctx, &quotas, client.InNamespace(a.namespace)); err != nil {
+		return nil, fmt.Errorf("list ResourceQuotas: %w", err)
 	}
 	_, err := a.RESTMapper().RESTMapping(schema.GroupKind{Group: "security.openshift.io", Kind: "SecurityContextConstraints"})
-	assignedIDs := err == nil
-	fmt.Fprintf(a.progress, "reading %d volumes\n", len(candidates))
-	for _, pv := range candidates {
-		pvc := resources.VolumeClaim(mq, &pv)
-		pod, err := resources.VerifyPod(mq, pvc.Name, assignedIDs)
-		if err != nil {
-			return nil, err
-		}
-		// The new claimRef reserves the PV, so no other PVC can bind it meanwhile.
-		if err := a.setClaimRef(ctx, &pv, &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name}); err != nil {
-			return nil, err
-		}
-		if err := a.Create(ctx, pvc); err != nil {
-			return nil, fmt.Errorf("create a PVC for PV %s: %w", pv.Name, err)
-		}
-		if err := a.Create(ctx, pod); err != nil {
-			return nil, fmt.Errorf("create a Pod that reads PV %s: %w", pv.Name, err)
-		}
+	options := resources.VerifyOptions{AssignedIDs: err == nil, PullSecrets: a.operatorPullSecrets(ctx)}
+	group, ctx := errgroup.WithContext(ctx)
+	pace := ""
+	if len(quotas.Items) > 0 {
+		group.SetLimit(1)
+		pace = ", one at a time because the namespace has a ResourceQuota"
 	}
-	startBy := time.Now().Add(a.timeout)
-	var volumes []*volume
-	for _, pv := range candidates {
-		v, err := a.read(ctx, pv.Name, startBy)
-		if err != nil {
-			return nil, err
-		}
-		volumes = append(volumes, v)
+	fmt.Fprintf(a.progress, "reading the free volumes (%d)%s\n", len(s.free), pace)
+	volumes := make([]*volume, len(s.free))
+	for i, pv := range s.free {
+		group.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			var err error
+			volumes[i], err = a.bindAndRead(ctx, s.mq, &pv, options)
+			return errors.Join(err, a.release(context.WithoutCancel(ctx), &pv))
+		})
 	}
-	return volumes, nil
+	return volumes, group.Wait()
 }
 
-// read waits for the Pod that reads a PV, and deletes it. A Pod that has started may take any time.
+// operatorPullSecrets returns the pull Secrets that the operator adds to the members' Pods. Only its own Pod shows them.
+func (a *adoption) operatorPullSecrets(ctx context.Context) []corev1.LocalObjectReference {
+	var pods corev1.PodList
+	if err := a.List(ctx, &pods, client.MatchingLabels{"app.kubernetes.io/name": operatorName}); err != nil {
+		fmt.Fprintf(a.progress, "could not look up the operator's pull Secrets; if the image needs any, name them in spec.podTemplate: %v\n", err)
+		return nil
+	}
+	var names []string
+	for _, pod := range pods.Items {
+		for _, c := range pod.Spec.Containers {
+			names = append(names, strings.FieldsFunc(pullSecretsSetting(c), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })...)
+		}
+	}
+	slices.Sort(names)
+	var secrets []corev1.LocalObjectReference
+	for _, name := range slices.Compact(names) {
+		secrets = append(secrets, corev1.LocalObjectReference{Name: name})
+	}
+	return secrets
+}
+
+// pullSecretsSetting returns the operator's flag --image-pull-secrets, or else the variable that is its default.
+func pullSecretsSetting(c corev1.Container) string {
+	var value string
+	for _, e := range c.Env {
+		if e.Name == "IMAGE_PULL_SECRETS" {
+			value = e.Value
+		}
+	}
+	args := slices.Concat(c.Command, c.Args)
+	for i, arg := range args {
+		switch name, inline, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "="); {
+		case name != "image-pull-secrets":
+		case hasValue:
+			value = inline
+		case i+1 < len(args):
+			value = args[i+1]
+		}
+	}
+	return value
+}
+
+func (a *adoption) bindAndRead(ctx context.Context, mq *v1alpha1.MetadataQuorum, pv *corev1.PersistentVolume, o resources.VerifyOptions) (*volume, error) {
+	pod, err := resources.VerifyPod(mq, a.objectFor(pv.Name).Name, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.bind(ctx, mq, pv); err != nil {
+		return nil, err
+	}
+	if err := a.create(ctx, pod); err != nil {
+		return nil, fmt.Errorf("create a Pod that reads PV %s: %w", pv.Name, err)
+	}
+	return a.read(ctx, pv.Name, time.Now().Add(a.timeout))
+}
+
+// bind creates the PVC for a PV.
+func (a *adoption) bind(ctx context.Context, mq *v1alpha1.MetadataQuorum, pv *corev1.PersistentVolume) error {
+	pvc := resources.VolumeClaim(mq, pv)
+	// The new claimRef reserves the PV, so no other PVC can bind it meanwhile.
+	if err := a.setClaimRef(ctx, pv, &corev1.ObjectReference{Namespace: pvc.Namespace, Name: pvc.Name}); err != nil {
+		return err
+	}
+	if err := a.create(ctx, pvc); err != nil {
+		return fmt.Errorf("create a PVC for PV %s: %w", pv.Name, err)
+	}
+	return nil
+}
+
+// create creates an object. It retries for a while if a ResourceQuota rejects it, because Kubernetes frees the quota of a
+// deleted object only afterwards.
+func (a *adoption) create(ctx context.Context, obj client.Object) error {
+	const quotaLag = 30 * time.Second
+	var rejection error
+	err := a.poll(ctx, quotaLag, func() (string, error) {
+		rejection = nil
+		err := a.Create(ctx, obj)
+		if !apierrors.IsForbidden(err) || !strings.Contains(err.Error(), "exceeded quota") {
+			return "", err
+		}
+		rejection = err
+		return "room in the ResourceQuota for " + obj.GetName(), nil
+	})
+	if rejection != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w. Raise the quota, and run this command again: reading needs room for one Pod and one PVC, "+
+			"and adopting for the voters' PVCs", rejection)
+	}
+	return err
+}
+
+// read waits for the Pod that reads a PV. A Pod that has started may take any time.
 func (a *adoption) read(ctx context.Context, pv string, startBy time.Time) (*volume, error) {
 	pod := &corev1.Pod{ObjectMeta: a.objectFor(pv)}
 	var state corev1.ContainerState
@@ -95,7 +192,7 @@ func (a *adoption) read(ctx context.Context, pv string, startBy time.Time) (*vol
 		}
 	}
 	v.Name = pv
-	return v, a.remove(ctx, pod)
+	return v, nil
 }
 
 func verifierState(pod *corev1.Pod) corev1.ContainerState {
@@ -176,29 +273,23 @@ func parseVerified(output string) *volume {
 	return v
 }
 
-// releaseAll deletes the Pods and PVCs that readAll has created for these PVs, and gives each its earlier claimRef back.
+// release deletes the Pod and the PVC that the command has created for a PV, and gives the PV its earlier claimRef back.
 // A PV that had none stays reserved, so that no new member binds it.
-func (a *adoption) releaseAll(ctx context.Context, pvs []corev1.PersistentVolume) error {
-	var errs []error
-	for _, pv := range pvs {
-		errs = append(errs, a.release(ctx, &pv))
-	}
-	return errors.Join(errs...)
-}
-
 func (a *adoption) release(ctx context.Context, pv *corev1.PersistentVolume) error {
+	pvc := &corev1.PersistentVolumeClaim{ObjectMeta: a.objectFor(pv.Name)}
+	if err := a.Get(ctx, client.ObjectKeyFromObject(pvc), pvc); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("get the PVC of PV %s: %w", pv.Name, err)
+	}
+	if pvc.Annotations[v1alpha1.AnnotationClusterID] != "" {
+		return fmt.Errorf("another run of this command has just adopted PV %s", pv.Name)
+	}
 	if err := a.remove(ctx, &corev1.Pod{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
 		return err
 	}
-	// A tool that manages the PV may have reset its policy since the command started.
-	var current corev1.PersistentVolume
-	if err := a.Get(ctx, client.ObjectKeyFromObject(pv), &current); err != nil {
-		return fmt.Errorf("get PV %s: %w", pv.Name, err)
-	}
-	if err := a.retain(ctx, &current); err != nil {
+	if err := a.retain(ctx, pv.Name); err != nil {
 		return err
 	}
-	if err := a.remove(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: a.objectFor(pv.Name)}); err != nil {
+	if err := a.remove(ctx, pvc); err != nil {
 		return err
 	}
 	if pv.Spec.ClaimRef == nil {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -129,39 +128,6 @@ func TestAdoptReadsTheOutputOfVerify(t *testing.T) {
 	}
 }
 
-// The user may delete PVCs as advised, even if they have named other volumes.
-func TestAdoptRetainsAllVolumesOfTheQuorumBeforeItRefuses(t *testing.T) {
-	pv := func(name, namespace, claim string) *corev1.PersistentVolume {
-		return &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PersistentVolumeSpec{
-			PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimDelete, ClaimRef: &corev1.ObjectReference{Namespace: namespace, Name: claim},
-		}}
-	}
-	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
-	mq.Status.ClusterID = "empty"
-	pvc := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "mine", Labels: map[string]string{v1alpha1.LabelQuorum: "orders"}}}
-	objects := []client.Object{
-		mq, pvc, pv("bound", "shop", "mine"), pv("named", "other", "x"), pv("released", "shop", "orders-1-0123abcd"),
-		pv("of-another-namespace", "other", "orders-1-0123abcd"), pv("of-another-quorum", "shop", "orders-2-1-0123abcd"),
-	}
-	a := adoptionAmong(t, interceptor.Funcs{}, objects...)
-	err := a.run(t.Context(), []string{"named"})
-	for _, step := range []string{"kubectl delete mq -n shop orders", "kubectl delete pvc -n shop mine", "spec.paused: true"} {
-		if err == nil || !strings.Contains(err.Error(), step) {
-			t.Errorf("got %v, want the step %q", err, step)
-		}
-	}
-	var all corev1.PersistentVolumeList
-	if err := a.List(t.Context(), &all); err != nil {
-		t.Fatal(err)
-	}
-	for _, v := range all.Items {
-		want := slices.Contains([]string{"bound", "named", "released"}, v.Name)
-		if got := v.Spec.PersistentVolumeReclaimPolicy; (got == corev1.PersistentVolumeReclaimRetain) != want {
-			t.Errorf("PV %s has the policy %s, want Retain: %t", v.Name, got, want)
-		}
-	}
-}
-
 // adoptionAmong returns an adoption for the quorum shop/orders in a cluster with these objects.
 func adoptionAmong(t *testing.T, intercept interceptor.Funcs, objects ...client.Object) *adoption {
 	t.Helper()
@@ -170,7 +136,7 @@ func adoptionAmong(t *testing.T, intercept interceptor.Funcs, objects ...client.
 		t.Fatal("no scheme")
 	}
 	c := fake.NewClientBuilder().WithScheme(scheme).WithObjects(objects...).WithInterceptorFuncs(intercept).Build()
-	return &adoption{cluster: &cluster{Client: c, namespace: "shop", progress: io.Discard}, name: "orders"}
+	return &adoption{cluster: &cluster{Client: c, namespace: "shop", progress: io.Discard, out: io.Discard}, name: "orders", asJSON: func() bool { return false }}
 }
 
 func TestAdoptRetainsAVolumeAgainBeforeItDeletesItsPVC(t *testing.T) {

@@ -76,7 +76,7 @@ type report struct {
 func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
 	fmt.Fprintln(r.progress, "reading the quorum's objects")
 	r.add("quorum.yaml", func() ([]byte, error) { return yaml.Marshal(visibleQuorum(mq)) })
-	r.add("status.txt", func() ([]byte, error) { return text(func(w io.Writer) error { return showStatus(w, mq) }) })
+	r.add("status.txt", func() ([]byte, error) { return text(func(w io.Writer) error { return showStatus(w, mq, r.members) }) })
 	r.add("explain.txt", func() ([]byte, error) {
 		e, err := r.explain(ctx, mq)
 		if err != nil {
@@ -232,7 +232,7 @@ func restarted(pod *corev1.Pod) bool {
 // operator adds the log of every operator Pod that the user can read.
 func (r *report) operator(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	var pods corev1.PodList
-	err := r.List(ctx, &pods, client.MatchingLabels{"app.kubernetes.io/name": "kraft-operator"})
+	err := r.List(ctx, &pods, client.MatchingLabels{"app.kubernetes.io/name": operatorName})
 	if err == nil && len(pods.Items) == 0 {
 		err = errors.New("there is no Pod with the label app.kubernetes.io/name=kraft-operator")
 	}

@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
@@ -14,11 +17,34 @@ func TestStatusShowsZoneAndReadersOfEachMember(t *testing.T) {
 		{NodeID: 1000, Role: v1alpha1.RoleObserver, Pod: "q-1000", Node: "n", Zone: "a", Ready: true, CaughtUp: true, Readers: new(int32(12))},
 	}
 	var out strings.Builder
-	if err := showStatus(&out, mq); err != nil {
+	if err := showStatus(&out, mq, nil); err != nil {
 		t.Fatal(err)
 	}
 	const want = "ZONE READY CAUGHT UP LAG READERS MESSAGE 0 Voter - - - no no - - 1000 Observer q-1000 n a yes yes 0 12"
 	if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%s\nwant it to end in %q", &out, want)
+	}
+}
+
+func TestStatusFirstSaysThatItIsOutOfDate(t *testing.T) {
+	const stale = "The status of a/q is out of date: "
+	for want, change := range map[string]func(*v1alpha1.MetadataQuorum, *corev1.Pod){
+		"a/q is ready":                     func(*v1alpha1.MetadataQuorum, *corev1.Pod) {},
+		stale + "Pod q-0 is gone":          func(_ *v1alpha1.MetadataQuorum, p *corev1.Pod) { p.Name = "another" },
+		stale + "Pod q-0 is not ready":     func(_ *v1alpha1.MetadataQuorum, p *corev1.Pod) { p.Status.Conditions[0].Status = corev1.ConditionFalse },
+		stale + "Pod q-0 is shutting down": func(_ *v1alpha1.MetadataQuorum, p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{} },
+		stale + "Pod q-0 is ready":         func(mq *v1alpha1.MetadataQuorum, _ *corev1.Pod) { mq.Status.Members[0].Ready = false },
+		stale + "the operator has not":     func(mq *v1alpha1.MetadataQuorum, _ *corev1.Pod) { mq.Generation++ },
+	} {
+		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "q"}}
+		mq.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
+		mq.Status.Members = []v1alpha1.MemberStatus{{Pod: "q-0", Ready: true}}
+		pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "q-0"}}
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		change(mq, &pod)
+		var out strings.Builder
+		if err := showStatus(&out, mq, []corev1.Pod{pod}); err != nil || !strings.HasPrefix(out.String(), want) {
+			t.Errorf("got %v and\n%s\nwant it to begin with %q", err, &out, want)
+		}
 	}
 }

@@ -59,39 +59,47 @@ func IsVolumeClaim(quorum string, pvc *corev1.PersistentVolumeClaim) bool {
 	return pvc.Name == AdoptedClaimName(quorum, pvc.Spec.VolumeName) && pvc.Annotations[v1alpha1.AnnotationClusterID] == ""
 }
 
-// VerifyPod builds a Pod that mounts a PVC read-only, and prints what `quorum verify` finds on it. It has the members' user
-// and may run on their nodes, but is not spread like them. assignedIDs is as for UnsetAssignedIDs.
-func VerifyPod(mq *v1alpha1.MetadataQuorum, claim string, assignedIDs bool) (*corev1.Pod, error) {
+// VerifyOptions are the settings of the cluster and the operator that VerifyPod needs.
+type VerifyOptions struct {
+	PullSecrets []corev1.LocalObjectReference // the operator's, for a template that has none
+	AssignedIDs bool                          // as for UnsetAssignedIDs
+}
+
+// VerifyPod builds a Pod that mounts a PVC read-only, and prints what `quorum verify` finds on it. It starts from a voter's
+// Pod, so that it may run wherever voters do. It needs the ServiceAccount of the function Account.
+func VerifyPod(mq *v1alpha1.MetadataQuorum, claim string, o VerifyOptions) (*corev1.Pod, error) {
 	t, err := template(mq, mq.Status.Image, v1alpha1.PoolVoters, "")
 	if err != nil {
 		return nil, err
 	}
-	member := t.Spec.Containers[0]
-	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: mq.Namespace, Name: claim, OwnerReferences: []metav1.OwnerReference{Owner(mq)},
-			Labels:      with(t.Labels, map[string]string{"sidecar.istio.io/inject": "false"}),
-			Annotations: map[string]string{"linkerd.io/inject": "disabled"},
-		},
-		Spec: corev1.PodSpec{
-			RestartPolicy:                corev1.RestartPolicyNever,
-			AutomountServiceAccountToken: new(false),
-			SecurityContext:              t.Spec.SecurityContext,
-			ImagePullSecrets:             t.Spec.ImagePullSecrets,
-			NodeSelector:                 t.Spec.NodeSelector,
-			Tolerations:                  t.Spec.Tolerations,
-			Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
-				PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim, ReadOnly: true},
-			}}},
-			Containers: []corev1.Container{{
-				Name: ContainerName, Image: member.Image, ImagePullPolicy: member.ImagePullPolicy,
-				Command: member.Command, Args: []string{"verify", "-o", "json", dataDir},
-				Resources: member.Resources, SecurityContext: member.SecurityContext,
-				VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: dataDir, ReadOnly: true}},
-			}},
-		},
+	// Without the quorum's labels, no Service or PDB selects the Pod, and the operator ignores it.
+	pod := &corev1.Pod{ObjectMeta: meta(mq, claim, with(t.Labels, map[string]string{"sidecar.istio.io/inject": "false"})), Spec: t.Spec}
+	pod.Annotations = with(t.Annotations, map[string]string{"linkerd.io/inject": "disabled"})
+	s := &pod.Spec
+	s.RestartPolicy = corev1.RestartPolicyNever
+	s.Subdomain = ""
+	s.InitContainers = nil // they may write to the volume
+	// A volume's place is fixed, and several volumes may share it.
+	s.TopologySpreadConstraints = nil
+	if s.Affinity != nil {
+		s.Affinity = &corev1.Affinity{NodeAffinity: s.Affinity.NodeAffinity}
 	}
-	UnsetAssignedIDs(mq, pod, assignedIDs)
+	if len(s.ImagePullSecrets) == 0 {
+		s.ImagePullSecrets = o.PullSecrets
+	}
+	// Only the mount is read-only. To a read-only volume source, the kubelet applies neither fsGroup nor the Pod's SELinux
+	// label, so a Pod with another user or label than the earlier members' could not read their files.
+	s.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
+		PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim},
+	}}}
+	member := s.Containers[0]
+	s.Containers = []corev1.Container{{
+		Name: ContainerName, Image: member.Image, ImagePullPolicy: member.ImagePullPolicy,
+		Command: member.Command, Args: []string{"verify", "-o", "json", dataDir},
+		Resources: member.Resources, SecurityContext: member.SecurityContext,
+		VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: dataDir, ReadOnly: true}},
+	}}
+	UnsetAssignedIDs(mq, pod, o.AssignedIDs)
 	return pod, nil
 }
 

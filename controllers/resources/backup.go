@@ -42,7 +42,7 @@ func BackupAccount(mq *v1alpha1.MetadataQuorum) Object {
 // storeAccount builds a ServiceAccount for a location. It has no RBAC permissions, and exists so that the
 // members' account never gets access to the store.
 func storeAccount(mq *v1alpha1.MetadataQuorum, name string, l *v1alpha1.BackupLocation) Object {
-	a := account(mq)
+	a := Account(mq)
 	a.Name = name
 	setCustomMetadata(a, customMetadata{annotations: l.ServiceAccountAnnotations})
 	return a

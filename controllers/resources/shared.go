@@ -24,7 +24,7 @@ func Shared(mq *v1alpha1.MetadataQuorum, voters int) []Object {
 		budget(mq, v1alpha1.PoolVoters, voters),
 		addServiceMetadata(mq, bootstrap(mq)),
 		addServiceMetadata(mq, peers(mq)),
-		account(mq),
+		Account(mq),
 	}
 }
 
@@ -68,7 +68,8 @@ func port(name string, number int32) corev1.ServicePort {
 	return corev1.ServicePort{Name: name, Port: number, TargetPort: intstr.FromString(name), Protocol: corev1.ProtocolTCP}
 }
 
-func account(mq *v1alpha1.MetadataQuorum) *corev1.ServiceAccount {
+// Account builds the members' ServiceAccount.
+func Account(mq *v1alpha1.MetadataQuorum) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{
 		TypeMeta:                     typeMeta("v1", "ServiceAccount"),
 		ObjectMeta:                   meta(mq, AccountName(mq.Name), Labels(mq)),

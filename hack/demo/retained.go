@@ -11,6 +11,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // These steps bring one quorum back from its PVs three times. Its client writes only during the first.
@@ -144,16 +147,17 @@ func (d *demo) bindOldVolumes(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := d.makeWayForAdoption(ctx); err != nil {
+	next, err := d.makeWayForAdoption(ctx)
+	if err != nil {
 		return "", err
 	}
-	if _, err := d.adopt(ctx); err != nil {
+	if err := d.kubectl(ctx, next...); err != nil {
 		return "", err
 	}
 	return d.resumeOn(ctx, pvs)
 }
 
-// adoptAfterEmptyQuorum applies the manifest first, as a GitOps tool would. The PVs then hold two histories.
+// adoptAfterEmptyQuorum applies the manifest first, as a GitOps tool would.
 func (d *demo) adoptAfterEmptyQuorum(ctx context.Context) (string, error) {
 	old, err := d.quorum(ctx)
 	if err != nil {
@@ -166,40 +170,59 @@ func (d *demo) adoptAfterEmptyQuorum(ctx context.Context) (string, error) {
 	if err := d.applyQuorum(ctx); err != nil {
 		return "", err
 	}
-	if _, err := d.settled(ctx, 5*time.Minute); err != nil {
+	empty, err := d.settled(ctx, 5*time.Minute)
+	if err != nil {
 		return "", err
 	}
-	if err := d.makeWayForAdoption(ctx); err != nil {
+	warning := apimeta.FindStatusCondition(empty.Status.Conditions, v1alpha1.ConditionEarlierVolumesFound)
+	if warning == nil || !strings.Contains(warning.Message, "kubectl quorum adopt -n "+d.namespace+" "+d.name) {
+		return "", fmt.Errorf("want a condition that names the command, got %v", warning)
+	}
+	if out, err := d.adopt(ctx, "--dry-run"); err != nil || !strings.Contains(out, old.Status.ClusterID) {
+		return "", errors.Join(fmt.Errorf("want a dry run that shows cluster %s", old.Status.ClusterID), err)
+	}
+	next, err := d.makeWayForAdoption(ctx)
+	if err != nil {
 		return "", err
 	}
-	_, refusal := d.adopt(ctx)
-	choice := regexp.MustCompile(`for cluster ` + old.Status.ClusterID + ` up to offset \d+, run kubectl ([^;\n]+)`).FindStringSubmatch(fmt.Sprint(refusal))
-	if choice == nil {
-		return "", errors.Join(errors.New("want a refusal that names the command for the old cluster"), refusal)
-	}
-	if err := d.kubectl(ctx, strings.Fields(choice[1])...); err != nil {
+	if err := d.kubectl(ctx, next...); err != nil {
 		return "", err
 	}
 	return d.resumeOn(ctx, pvs)
 }
 
-func (d *demo) adopt(ctx context.Context) (string, error) {
-	return d.kubectlOutput(ctx, "quorum", "adopt", "-n", d.namespace, d.name)
+// adoptNothing runs the plugin on a quorum that has no other volumes.
+func (d *demo) adoptNothing(ctx context.Context) (string, error) {
+	out, refusal := d.adopt(ctx)
+	said := fmt.Sprint(out, refusal)
+	if !strings.Contains(said, "nothing to adopt") || strings.Contains(said, "kubectl delete") || strings.Contains(said, "Retain") {
+		return "", fmt.Errorf("want a refusal that advises and changes nothing, got: %s", said)
+	}
+	return "there is nothing to adopt", nil
 }
 
-// makeWayForAdoption runs the plugin beside another quorum of the same name, and does what its refusal says.
-func (d *demo) makeWayForAdoption(ctx context.Context) error {
+func (d *demo) adopt(ctx context.Context, flags ...string) (string, error) {
+	return d.kubectlOutput(ctx, append([]string{"quorum", "adopt", "-n", d.namespace, d.name}, flags...)...)
+}
+
+// makeWayForAdoption runs the plugin beside another quorum of the same name, and does what its refusal says. It returns the
+// arguments of kubectl for the last step.
+func (d *demo) makeWayForAdoption(ctx context.Context) ([]string, error) {
 	_, refusal := d.adopt(ctx)
 	commands := regexp.MustCompile(`kubectl (delete [^;]+)`).FindAllStringSubmatch(fmt.Sprint(refusal), -1)
 	if len(commands) == 0 {
-		return errors.Join(errors.New("want a refusal that names the next commands"), refusal)
+		return nil, errors.Join(errors.New("want a refusal that names the next commands"), refusal)
 	}
 	for _, command := range commands {
 		if err := d.kubectl(ctx, strings.Fields(command[1])...); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return d.applyQuorum(ctx, paused)
+	next := []string{"quorum", "adopt", "-n", d.namespace, d.name}
+	if last := regexp.MustCompile(`then run kubectl ([^;\n]+)`).FindStringSubmatch(refusal.Error()); last != nil {
+		next = strings.Fields(last[1])
+	}
+	return next, d.applyQuorum(ctx, paused)
 }
 
 // resumeOn starts the quorum, and checks that it runs on exactly these PVs, has every acknowledged record, and accepts writes.

@@ -25,6 +25,7 @@ var volumes = []step{
 	{"room for one member, and nodes that come later", (*demo).scarceNodes},
 	{"one volume for three voters", (*demo).scarceVolumes},
 	{"a wrong StorageClass, and then the right one", (*demo).wrongClass},
+	{"adopt beside a healthy quorum", (*demo).adoptNothing},
 	{"replace a voter, and keep its PV", (*demo).replaceVoter},
 	{"delete the namespace, and adopt the PVs", (*demo).adoptReleased},
 	{"a new quorum binds the PVs, and its spec changes", (*demo).bindOldVolumes},
