@@ -20,7 +20,7 @@ const handshakeRecord = 0x16
 
 // handshakeTime limits a handshake from its first turn on. It is long because a client with little CPU, which opens many
 // connections at once, takes seconds to respond. A silent client loses its place earlier if the listener needs it.
-const handshakeTime = 30 * time.Second
+const handshakeTime = 10 * time.Second
 
 // handshakeBytes limits what a client may send during the handshake. crypto/tls would buffer up to 256
 // KiB; our certificates are about 600 bytes.

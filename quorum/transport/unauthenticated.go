@@ -67,12 +67,13 @@ func (s *Unauthenticated) Enter(conn net.Conn) (*Pending, bool) {
 	if s == nil {
 		return nil, true
 	}
-	s.duty.step()
 	ip := addressOf(conn.RemoteAddr())
-	if s.failsTooOften(ip) {
-		s.refuse(conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate))
+	// A refusal is cheap and does not wait. Otherwise one address could fill the kernel's backlog of a throttled member.
+	if why := s.refusal(ip); why != "" {
+		s.refuse(conn, why)
 		return nil, false
 	}
+	s.duty.step()
 	p, evicted := s.enter(conn, ip)
 	if evicted != nil {
 		s.refuse(evicted.conn, fmt.Sprintf("%d connections have not authenticated yet", s.Max))
@@ -83,12 +84,19 @@ func (s *Unauthenticated) Enter(conn net.Conn) (*Pending, bool) {
 	return p, p != nil
 }
 
-// failsTooOften reports whether an address has used up its FailureRate.
-func (s *Unauthenticated) failsTooOften(ip netip.Addr) bool {
+// refusal returns why an address may not open another connection now, or "".
+func (s *Unauthenticated) refusal(ip netip.Addr) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	trial := s.failures[ip] // a copy of the bucket, since the new connection has not failed yet
-	return trial.take(time.Now()) > 0
+	if trial.take(time.Now()) > 0 {
+		return fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate)
+	}
+	holdsMost := s.sources[ip] != nil && s.sources[ip].open > s.Max/2
+	if holdsMost && len(s.open) >= s.Max && s.evictionCandidate().isQueued() {
+		return fmt.Sprintf("%d connections have not authenticated yet, and its address has most of them", s.Max)
+	}
+	return ""
 }
 
 func (s *Unauthenticated) refuse(conn net.Conn, why string) {

@@ -75,3 +75,27 @@ func TestOnlyFailuresCountAgainstAnAddress(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusalsDoNotWaitForAThrottledListener(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fewStrangers()
+		for range s.FailureRate {
+			p, _ := s.Enter(&caller{host: 1})
+			p.End(ErrCloseAfterResponses)
+		}
+		for range s.Max {
+			p, _ := s.Enter(&caller{host: 2})
+			p.enqueue()
+		}
+		s.duty.charge(time.Now(), pauseMax)
+		began := time.Now()
+		for host, what := range map[byte]string{1: "fails too often", 2: "fills the queue"} {
+			if _, ok := s.Enter(&caller{host: host}); ok || time.Since(began) > 0 {
+				t.Errorf("an address that %s: entered: %t, after %v; want a refusal at once", what, ok, time.Since(began))
+			}
+		}
+		if _, ok := s.Enter(&caller{host: 3}); !ok || len(s.failures) != 1 {
+			t.Errorf("another address entered: %t, and %d addresses have failed; want true and 1", ok, len(s.failures))
+		}
+	})
+}
