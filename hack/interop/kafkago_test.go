@@ -32,7 +32,8 @@ func TestKafkaGoReadsEachRecordOnce(t *testing.T) {
 	expectAll := func(state string) {
 		t.Helper()
 		for _, group := range []string{"", state} {
-			reader := program{"env", "CLIENT_FROM_START=1", "CLIENT_GROUP=" + group, goClients}.start(t, "kafka-go", "kafka-go", m.client(), clusterMetadata.name, "read")
+			reader := program{"env", "CLIENT_FROM_START=1", "CLIENT_GROUP=" + group, goClients, "kafka-go"}.
+				start(t, "kafka-go", m.client(), clusterMetadata.name, "read")
 			want := stored()
 			eventually(t, 30*time.Second, func() string {
 				if got := heard(reader); !slices.Equal(got, want) {

@@ -77,7 +77,8 @@ func installVersions(t *testing.T) []clientVersion {
 		add("sarama "+v, true, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
 	}
 	add("kafka-go "+kafkaGo, false, built[0], "kafka-go")
-	add("kafka-go "+kafkaGo+", group", false, "env", "CLIENT_GROUP=kafka-go", built[0], "kafka-go")
+	// After it has lost the coordinator, kafka-go joins as a new member, and waits for its old session to expire.
+	add("kafka-go "+kafkaGo+", group", false, "env", "CLIENT_GROUP=kafka-go", "CLIENT_SETTINGS=SessionTimeout=6s JoinGroupBackoff=1s", built[0], "kafka-go")
 	newest := clients(t)
 	addWithAndWithoutRack("kafkajs", newest["kafkajs"]...)
 	addWithAndWithoutRack("aiokafka", newest["aiokafka"]...)

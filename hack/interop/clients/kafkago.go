@@ -45,7 +45,10 @@ func kafkaGoConfig(group string) kafka.ReaderConfig {
 	if user != "" {
 		dialer.TLS, dialer.SASLMechanism = encryption(), must(scram.Mechanism(scram.SHA512, user, password))
 	}
-	return kafka.ReaderConfig{Brokers: servers, Topic: topic, GroupID: group, Dialer: &dialer, MaxWait: duration("MaxWait")}
+	return kafka.ReaderConfig{
+		Brokers: servers, Topic: topic, GroupID: group, Dialer: &dialer,
+		MaxWait: duration("MaxWait"), SessionTimeout: duration("SessionTimeout"), JoinGroupBackoff: duration("JoinGroupBackoff"),
+	}
 }
 
 // kafkaGoReader reads in the group CLIENT_GROUP if that is set, and from the start if CLIENT_FROM_START is.
