@@ -80,6 +80,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	r.announceStorage(s, old.Effective, next.Effective)
 	r.announceBackup(s, old, next)
 	r.announceEarlierVolumes(mq, old, next)
+	r.announceCrowding(s, old, next)
 
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)
@@ -145,6 +146,15 @@ func (r *MetadataQuorumReconciler) announceStorage(s *scope, old, next *v1alpha1
 	}
 	if hint := plan.MigrationHint(s.obs); hint != "" {
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventStorageDiffers, actionObserve, "%s", hint)
+	}
+}
+
+// announceCrowding warns when a node or zone holds a majority, although the cluster has enough of them to avoid that.
+func (r *MetadataQuorumReconciler) announceCrowding(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
+	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionFaultTolerant)
+	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionFaultTolerant)
+	if changed := was == nil || was.Message != is.Message; changed && plan.SpreadAdvice(s.obs) != "" {
+		r.event(s.mq, nil, corev1.EventTypeWarning, is.Reason, actionObserve, "%s", is.Message)
 	}
 }
 

@@ -63,6 +63,7 @@ type MetadataQuorumReconciler struct {
 	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
 	zones         nodeZones
 	retained      sync.Map // the retained PVs with the quorum's name (a retainedVolumes)
+	nodes         nodeList
 	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
 	unused        sync.Map // since when each of the quorum's pending PVCs has had no Pod (an unusedClaims)
 	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)
@@ -262,11 +263,10 @@ const (
 
 // SetupWithManager registers the controller.
 func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
-	_, err := mgr.GetRESTMapper().RESTMapping(schema.GroupKind{Group: "security.openshift.io", Kind: "SecurityContextConstraints"})
-	if err != nil && !meta.IsNoMatchError(err) {
-		return fmt.Errorf("ask whether the cluster assigns users: %w", err)
+	var err error
+	if r.usersAssigned, err = assignsUsers(mgr.GetRESTMapper()); err != nil {
+		return err
 	}
-	r.usersAssigned = err == nil
 	r.cache = mgr.GetCache()
 	workers := cmp.Or(r.Workers, DefaultWorkers)
 	r.poller = newPoller(r.Admin, workers)
@@ -294,6 +294,15 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 				minBackOff, cmp.Or(r.MaxPoll, maxBackOff)),
 		}).
 		Complete(r)
+}
+
+// assignsUsers reports whether the cluster assigns user IDs per namespace.
+func assignsUsers(mapper meta.RESTMapper) (bool, error) {
+	_, err := mapper.RESTMapping(schema.GroupKind{Group: "security.openshift.io", Kind: "SecurityContextConstraints"})
+	if err != nil && !meta.IsNoMatchError(err) {
+		return false, fmt.Errorf("ask whether the cluster assigns users: %w", err)
+	}
+	return err == nil, nil
 }
 
 // startPoller connects the poller to the queue. Polls have a low priority, so that changes go first.

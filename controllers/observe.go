@@ -36,6 +36,7 @@ type scope struct {
 	shared    []resources.Object
 	outside   outside
 	revisions []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
+	unstored  *resources.Stored           // the wanted revision, if it is valid and not stored yet
 	targets   []Target                    // members that have an address
 	handoff   *status.Handoff             // the member's report from which obs.Handoff was derived
 	answers   []*status.Member
@@ -120,6 +121,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeExternal,       // needs the list of members
 		r.observeRecoveries,     // needs to know whether there is a leader
 		r.observeShared,         // needs the voter set, for the PDB
+		r.observeFreeNodes,      // needs the voters' progress
 		r.observeBindings,       // runs last, because a PV can be bound at any time
 	} {
 		if err := read(ctx, s); err != nil {
@@ -372,7 +374,7 @@ func (s *scope) placedAlike(pool string) bool {
 	placed := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool {
 		return p.Node == "" || p.Rejected || v1alpha1.Pool(p.NodeID) != pool
 	})
-	if s.revision(s.obs.Revision.Name) == nil || len(placed) == 0 {
+	if known := s.revision(s.obs.Revision.Name) != nil || s.unstored != nil; !known || len(placed) == 0 {
 		return false
 	}
 	others := slices.DeleteFunc(placed, func(p plan.Pod) bool { return p.Revision == s.obs.Revision.Name })
@@ -400,6 +402,9 @@ func (s *scope) sameQuota() []string {
 
 // stored returns the content of a revision, or nil if it cannot be read.
 func (s *scope) stored(name string) *resources.Stored {
+	if name == s.obs.Revision.Name && s.unstored != nil {
+		return s.unstored
+	}
 	if rev := s.revision(name); rev != nil {
 		if stored, err := resources.ReadRevision(rev); err == nil {
 			return stored
@@ -479,7 +484,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 		s.obs.Revisions = append(s.obs.Revisions, old)
 	}
 	if !s.obs.Revision.Stored {
-		_, err := resources.Render(s.mq, s.clusterID(), s.image)
+		s.unstored, err = resources.Render(s.mq, s.clusterID(), s.image)
 		return s.rejectRevision(err)
 	}
 	return nil

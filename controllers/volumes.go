@@ -20,18 +20,18 @@ import (
 func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *scope) {
 	for i := range s.obs.Claims {
 		c := &s.obs.Claims[i]
-		concerned := slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool {
+		concerned := slices.IndexFunc(s.obs.Pods, func(p plan.Pod) bool {
 			return p.Claim == c.Name && (p.Problem == corev1.PodReasonUnschedulable || plan.Outdated(s.obs, p))
 		})
-		if concerned && c.VolumeName != "" {
-			c.PinnedTo = r.pinnedTo(ctx, c.VolumeName)
+		if concerned >= 0 && c.VolumeName != "" {
+			c.PinnedTo = r.pinnedTo(ctx, c.VolumeName, func(node *corev1.Node) bool { return s.excludes(s.obs.Pods[concerned], node) })
 		}
 	}
 }
 
 // pinnedTo returns the only node that can mount a volume, if the volume is local or its node affinity
 // names a host.
-func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) plan.PinnedNode {
+func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, excluded func(*corev1.Node) bool) plan.PinnedNode {
 	var volume corev1.PersistentVolume
 	if err := r.APIReader.Get(ctx, client.ObjectKey{Name: name}, &volume); err != nil {
 		return plan.PinnedNode{}
@@ -75,7 +75,7 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 		notReady := slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
 			return c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue
 		})
-		return plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady}
+		return plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady, Excluded: excluded(node)}
 	}
 	return plan.PinnedNode{}
 }

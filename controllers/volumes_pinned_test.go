@@ -17,6 +17,8 @@ func readerOf(objects ...client.Object) client.Reader {
 	return fake.NewClientBuilder().WithIndex(&corev1.Node{}, metav1.ObjectNameField, name).WithObjects(objects...).Build()
 }
 
+func excludesNone(*corev1.Node) bool { return false }
+
 func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	volume := func(key, value string) *corev1.PersistentVolume {
 		v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: value}}
@@ -34,7 +36,7 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 		"empty-zone": {},
 		"unreadable": {},
 	} {
-		if got := r.pinnedTo(t.Context(), name); got != want {
+		if got := r.pinnedTo(t.Context(), name, excludesNone); got != want {
 			t.Errorf("volume %s is pinned to %+v, want %+v", name, got, want)
 		}
 	}
@@ -76,7 +78,7 @@ func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 		r := &MetadataQuorumReconciler{APIReader: readerOf(volume,
 			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "drained", Labels: map[string]string{topolvm: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}},
 			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "new"}})}
-		if got := r.pinnedTo(t.Context(), "v"); got != row.want {
+		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != row.want {
 			t.Errorf("%s: the volume is pinned to %+v, want %+v", row.name, got, row.want)
 		}
 	}

@@ -106,8 +106,10 @@ const (
 	// ReasonNodeNotReady: a member's node does not respond, so the operator cannot tell whether the member
 	// is running.
 	ReasonNodeNotReady = "NodeNotReady"
-	// ReasonNodeCordoned: a member is outdated, and its volume is on a cordoned node.
+	// ReasonNodeCordoned: a member is outdated or unschedulable, and its volume is on a cordoned node.
 	ReasonNodeCordoned = "NodeCordoned"
+	// ReasonNodeExcluded: a member is outdated or unschedulable, and its volume is on a node that its podTemplate excludes.
+	ReasonNodeExcluded = "NodeExcluded"
 	// ReasonMemberNotCaughtUp: a restarted member has not caught up with the leader.
 	ReasonMemberNotCaughtUp = "MemberNotCaughtUp"
 	// ReasonSettling: a restarted member has been ready and caught up for less than

@@ -24,6 +24,7 @@ import (
 // +kubebuilder:printcolumn:name="HW",type=integer,priority=1,JSONPath=`.status.quorum.highWatermark`,description="High watermark: every offset below it is committed"
 // +kubebuilder:printcolumn:name="Lag",type=integer,priority=1,JSONPath=`.status.quorum.maxLag`,description="Lag of the slowest voter, in offsets"
 // +kubebuilder:printcolumn:name="Image",type=string,priority=1,JSONPath=`.status.image`
+// +kubebuilder:printcolumn:name="FaultTolerant",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="FaultTolerant")].status`,description="Whether appends continue if any one voter, node or zone fails"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",message="metadata.name must be at most 40 characters of a-z, 0-9 and '-', begin with a letter and not end with '-': Pod names, host names and labels are derived from it"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.clusterID) || (has(self.spec.clusterID) && self.spec.clusterID == oldSelf.spec.clusterID)",message="spec.clusterID is immutable: restore the old value, or create a new MetadataQuorum"
 // +kubebuilder:validation:XValidation:rule="has(oldSelf.spec.clusterID) || !has(self.spec.clusterID) || (has(self.status) && has(self.status.clusterID) && self.status.clusterID == self.spec.clusterID)",message="spec.clusterID of an existing quorum must be its current ID: copy status.clusterID, or remove the field"

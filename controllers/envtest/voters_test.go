@@ -209,10 +209,9 @@ var _ = Describe("A voter's disk", func() {
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is deleted with its PVC and Pod, and two of five are replaced ten minutes apart", long, func(ctx SpecContext) {
+	It("is deleted with its PVC and Pod, and two of five are replaced without a wait", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
-		time10 := &clock{}
-		startOperator(ctx, ns, withClock(time10))
+		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(5).create(ctx)
 		live := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
@@ -221,13 +220,12 @@ var _ = Describe("A voter's disk", func() {
 			deleteClaim(ctx, ns, memberStatusOf(live, id).Claim)
 			deletePod(ctx, mq, memberPod(mq, int(id)).Name)
 		}
-		awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
-			reconciling := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReconciling)
-			g.Expect(reconciling).NotTo(BeNil())
-			g.Expect(reconciling.Reason).To(Equal(v1alpha1.ReasonVoterLost))
-			g.Expect(live.Status.Summary.Voters).To(Equal("4/5"))
+		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, now *v1alpha1.MetadataQuorum) {
+			for _, id := range []int32{one, two} {
+				g.Expect(memberStatusOf(now, id).Role).To(Equal(v1alpha1.RoleVoter))
+				g.Expect(memberStatusOf(now, id).DirectoryID).NotTo(Or(BeEmpty(), Equal(memberStatusOf(live, id).DirectoryID)))
+			}
 		})
-		time10.forward(10 * time.Minute)
 		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
 		Expect(claimsOf(ctx, mq)).To(HaveLen(5))
 		writes.expectAllKept(ctx, mq)

@@ -37,7 +37,7 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 			if reason != "" || !o.caughtUp(m) {
 				return Step{}, false // the new revision has not helped this voter, or not yet
 			}
-		case runsWithFullDisk && m.id != o.View.Leader && gateClaim(o, m).Reason == "":
+		case runsWithFullDisk && m.id != o.View.Leader && gateClaim(o, m).Reason == "" && !m.stranded():
 			next = &m
 		}
 	}

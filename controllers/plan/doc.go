@@ -35,7 +35,7 @@
 // The remaining rules only report why the spec is not in effect yet:
 //
 //	voterLost               the replacement of a lost disk has to wait
-//	cordonedNode            the rollout has skipped a member on a cordoned node
+//	strandedMember          the rollout has skipped a member whose disk is on a cordoned or excluded node
 //	growing                 a volume is being expanded
 //	settle                  a member is not ready, not caught up, or has just started
 //	dataLimit               the leader accepts only tombstones
@@ -62,7 +62,7 @@
 //
 // Reading order: observation.go, action.go, plan.go, members.go, stage.go, bootstrap.go, discard.go,
 // rollout.go, gates.go, handoff.go, trial.go, memory.go, repair.go,
-// observers.go, voters*.go, replace.go, recover.go.
+// observers.go, voters*.go, replace.go, nodes.go, recover.go.
 //
 // This package is not a public API: it may change with any release.
 package plan

@@ -232,6 +232,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			}
 			if fault == 19 { // the volume comes back empty
 				m.diskGone[c.dir] = true
+				c.lostDir = c.dir
 				c.dir, c.end = "", 0
 			} else {
 				c.Deleting = true

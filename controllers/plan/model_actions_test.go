@@ -102,7 +102,7 @@ func (m *model) arrive(a Action) {
 		if m.identity == nil || a.UID != m.identity.UID || a.ResourceVersion != m.identity.ResourceVersion {
 			return // another writer was first
 		}
-		if since := m.now.Sub(m.replacedAt); len(m.identity.Replacements) > 0 && since < 10*time.Minute {
+		if since := m.now.Sub(m.replacedAt); len(m.identity.Replacements) > 0 && since < 10*time.Minute && !m.orderlyMove(a) {
 			m.fail("a second disk is replaced %s after the first", since)
 		}
 		m.replacedAt = a.Replacements[len(a.Replacements)-1].At

@@ -100,6 +100,7 @@ type modelClaim struct {
 	zone *int // where its volume is; nil until a format Pod is scheduled
 
 	provisionable bool           // the cluster can create a volume for it
+	lostDir       string         // the directory id that the volume had before it came back empty
 	foreign       bool           // its volume holds another cluster's data
 	formattedWith []InitialVoter // the initial voters on the disk
 }
@@ -326,7 +327,8 @@ func (m *model) kubelet() {
 	}
 	for name, c := range m.claims {
 		p, f := m.pods[c.NodeID], m.formatPods[c.NodeID]
-		mounted := !c.Pending && (p != nil && p.Claim == name || f != nil && f.Claim == name)
+		// Only a scheduled Pod keeps a PVC from being deleted.
+		mounted := !c.Pending && ((p != nil && p.Claim == name && p.Node != "") || (f != nil && f.Claim == name))
 		if c.Deleting && !mounted {
 			m.diskGone[c.dir] = true
 			delete(m.claims, name)

@@ -46,6 +46,7 @@ type Observation struct {
 	Orphans   []Orphan
 	Revision  Revision // the wanted revision, from which every Pod should be created
 	Revisions []OldRevision
+	Nodes     []Node // by name; read only if Crowded says so
 
 	View    *View    // nil if no voter responded
 	Handoff *Handoff // the latest handoff that a member reports, or nil
@@ -194,6 +195,7 @@ type Claim struct {
 	// VolumeLost is true if the PVC's phase is Lost.
 	VolumeLost bool
 	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or it is unknown
+	Immovable  bool       // none of the Destinations can mount the volume; checked only if there are any
 	Owned      bool       // has an owner reference to this custom resource
 	Deleting   bool
 	Exposed    bool // lacks the labels or annotations that keep GitOps tools from pruning it
@@ -205,6 +207,7 @@ type PinnedNode struct {
 	Gone     bool // the Node object no longer exists
 	Cordoned bool
 	NotReady bool // its condition Ready is False or Unknown
+	Excluded bool // the wanted revision does not allow the member on this node
 }
 
 // ParkReason is why a PVC is parked, that is, retained but no longer used.

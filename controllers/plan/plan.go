@@ -43,7 +43,7 @@ var rules = []func(Observation) (Step, bool){
 	rolloutOrVoterChange,
 	changeVoters,
 	voterLost,
-	cordonedNode,
+	strandedMember,
 	growing,
 	settle,
 	dataLimit,
@@ -80,6 +80,7 @@ func Next(o Observation) Step {
 		step = standingStep(standing)
 	}
 	step = reportKeptClaim(o, step)
+	step = reportUnplaced(o, step)
 	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions), backupActions(o))
 	return oneDisruption(withoutConflicts(o, step))
 }

@@ -76,7 +76,7 @@ func (o Observation) unmountable(c *Claim, p *Pod) bool {
 // Cooldowns between replacements. If disks are lost one after another, replacing more of them is
 // unlikely to help.
 const (
-	cooldownAny    = 10 * time.Minute // after any replacement
+	cooldownAny    = 10 * time.Minute // after any replacement, unless the next one is an orderly move
 	cooldownSameID = time.Hour        // after a replacement with the same node ID
 )
 
@@ -102,7 +102,7 @@ func (o Observation) cooldown(m member) Refusal {
 			}
 		}
 	}
-	if n := len(o.Identity.Replacements); n > 0 {
+	if n := len(o.Identity.Replacements); n > 0 && !o.orderlyMove(m) {
 		last := o.Identity.Replacements[n-1]
 		if until := last.At.Add(cooldownAny); o.Now.Before(until) {
 			return Refusal{Reason: reason, Message: fmt.Sprintf("%s; voter %d was replaced at %s, so the next replacement can start at %s", cause,
@@ -110,6 +110,23 @@ func (o Observation) cooldown(m member) Refusal {
 		}
 	}
 	return Refusal{}
+}
+
+// orderlyMove reports whether a user has deleted the voter's PVC in a quorum that is otherwise whole, as when
+// nodes are replaced one after another. The old disk cannot return, so waiting would only leave the new one
+// without a vote. There must be an earlier replacement.
+func (o Observation) orderlyMove(m member) bool {
+	last := o.Identity.Replacements[len(o.Identity.Replacements)-1]
+	lastHasLeft := !slices.ContainsFunc(o.View.Voters, func(p Progress) bool { return p.DirectoryID == last.DirectoryID })
+	lastIsComplete := lastHasLeft && len(o.View.Voters) == o.wantedVoters()
+	othersContribute := !slices.ContainsFunc(voterSet(o), func(other member) bool { return other.id != m.id && !o.contributes(other) })
+	claimDeleted := m.claim == nil || m.claim.Deleting || o.neverVoted(m.claim)
+	return claimDeleted && lastIsComplete && othersContribute
+}
+
+// neverVoted reports whether a voter's PVC is a new one, and not the one on which it has voted. See recordDisks.
+func (o Observation) neverVoted(c *Claim) bool {
+	return c.FormattedFor == "" && !isInitial(o.Identity.Voters, *c)
 }
 
 func clock(t time.Time) string { return t.UTC().Format("15:04 UTC") }
@@ -164,7 +181,7 @@ func recordReplacement(o Observation, m member) Action {
 		r.CorruptUnder = m.pod.Revision
 	}
 	lines := append(slices.Clone(o.Identity.Replacements), r)
-	return RecordReplacement{o.Identity.UID, o.Identity.ResourceVersion, lines[max(len(lines)-maxReplacements, 0):]}
+	return RecordReplacement{UID: o.Identity.UID, ResourceVersion: o.Identity.ResourceVersion, Replacements: lines[max(len(lines)-maxReplacements, 0):]}
 }
 
 // repair replaces a voter's lost disk. Each step leaves state from which the next reconcile continues:
@@ -184,7 +201,7 @@ func repair(o Observation) (Step, bool) {
 		if what == diskGone { // creating a PVC is always safe
 			if m.pod != nil {
 				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; deleting its Pod, which cannot start", m.id),
-					DeletePod{m.pod.Name, m.pod.UID, m.id})
+					DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})
 			}
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; creating a new one", m.id), newClaim(o, m.id))
 		}
@@ -198,14 +215,14 @@ func repair(o Observation) (Step, bool) {
 			return removeVoter(o, m)
 		case what == diskUnusable && m.pod.corrupt():
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d exits with %s; retiring PVC %s", m.id, m.pod.Token, m.claim.Name),
-				ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
+				ParkClaim{Name: m.claim.Name, UID: m.claim.UID, NodeID: m.id, As: ParkedReplaced})
 		case what == diskUnusable:
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d can no longer mount PVC %s; retiring the PVC", m.id, m.claim.Name),
-				ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
+				ParkClaim{Name: m.claim.Name, UID: m.claim.UID, NodeID: m.id, As: ParkedReplaced})
 		case m.pod != nil && !m.pod.Terminating && !voterTerminating(o):
 			return do(v1alpha1.ReasonReplacingVoter,
 				fmt.Sprintf("voter %d is broken and PVC %s is being deleted; deleting its Pod to release the PVC", m.id, m.claim.Name),
-				DeletePod{m.pod.Name, m.pod.UID, m.id})
+				DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})
 		}
 	}
 	return Step{}, false
@@ -296,7 +313,7 @@ func markLeaving(o Observation) []Action {
 	for _, m := range voterSet(o) {
 		leaves := slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id })
 		if m.pod != nil && !m.pod.Terminating && m.pod.Leaving != leaves {
-			acts = append(acts, MarkLeaving{m.pod.Name, m.pod.UID, leaves})
+			acts = append(acts, MarkLeaving{Pod: m.pod.Name, UID: m.pod.UID, Leaving: leaves})
 		}
 	}
 	return acts

@@ -95,7 +95,7 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old, created(now.Add(-time.Minute), 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
 		"it's there, and cordoned": {
-			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonNodeCordoned, stalled: true,
 		},
 		"a member that cannot repair its files gets a new disk": {
 			o: quiet(crashed("STATE_FILE_CORRUPT", 2), ancient), reason: v1alpha1.ReasonReplacingVoter,
@@ -174,8 +174,8 @@ func TestExchange(t *testing.T) {
 		"not while another voter is away": {
 			o: quiet(deletingClaim(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
-		"nor just after another replacement": {
-			o: quiet(deletingClaim(2), replacedEarlier(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
+		"nor while the disk of the previous replacement still votes": {
+			o: quiet(deletingClaim(2), replacementRecorded(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"a new member is created": {
 			o: quiet(deletingClaim(2), second), reason: v1alpha1.ReasonScalingVoters, actions: []Action{newClaim(quiet(), 3)},

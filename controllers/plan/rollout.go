@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // silentAfter is how long a voter may lag before a rollout assumes that it will not catch up by
@@ -50,7 +49,7 @@ func rollout(o Observation) (Step, bool) {
 		case m.pod.Silent: // the node is unreachable, so its kubelet would not see the eviction
 		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil:
 			// Deleting the Pod would delete the disk. The function exchange replaces this voter instead.
-		case m.cordoned(): // the new Pod could not be scheduled
+		case o.heldInPlace(m): // the rule strandedMember reports why
 		case m.observer || o.entry(m.id) == nil: // a member that has yet to join the voter set counts as an observer
 			observers = append(observers, m)
 		case m.id == o.View.Leader:
@@ -75,22 +74,6 @@ func rollout(o Observation) (Step, bool) {
 		return replaceLeader(o, *leader)
 	}
 	return replaceObserver(o, observers)
-}
-
-// cordoned reports whether the member's disk is on a single node that is cordoned.
-func (m member) cordoned() bool { return m.claim != nil && m.claim.PinnedTo.Cordoned }
-
-// cordonedNode reports an outdated member that the rollout has skipped because its node is cordoned.
-func cordonedNode(o Observation) (Step, bool) {
-	for _, m := range members(o) {
-		if m.pod != nil && !m.pod.Terminating && o.outdated(m.pod) && m.cordoned() && !m.claim.Deleting {
-			node := m.claim.PinnedTo.Name
-			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, "+
-				"which is cordoned. Run %s, or replace PVC %s to move the member to another node. %s",
-				m.id, node, shellquote.Command("kubectl uncordon %s", node), m.claim.Name, o.howToReplace(m.claim))
-		}
-	}
-	return Step{}, false
 }
 
 // settle waits for the last restarted member. Outside a rollout it reports any unhealthy member.

@@ -89,17 +89,16 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	case tolerates == 0:
 		return 0, Refusal{Reason: v1alpha1.ReasonEvenSize, Message: fmt.Sprintf("%d voters tolerate no failure; use %d", len(voters), len(voters)+1)}
 	}
-	for _, domain := range []struct {
-		kind, reason string
-		of           func(member) string
-	}{
-		{"node", v1alpha1.ReasonNodeHoldsMajority, func(m member) string { return m.pod.Node }},
-		{"zone", v1alpha1.ReasonZoneHoldsMajority, o.zone},
-	} {
-		if name, ids := crowded(up, domain.of); len(up)-len(ids) < need {
-			return tolerates, Refusal{Reason: domain.reason, Message: fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", domain.kind,
-				name, list(ids))}
+	if c := crowdAmong(o, up); c != nil {
+		var ids []string
+		for _, m := range c.voters {
+			ids = append(ids, fmt.Sprint(m.id))
 		}
+		message := fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", c.kind, c.name, list(ids))
+		if advice := SpreadAdvice(o); advice != "" {
+			message += ". " + advice
+		}
+		return tolerates, Refusal{Reason: c.reason, Message: message}
 	}
 	if slices.ContainsFunc(up, func(m member) bool { return m.pod.ZoneUnknown && o.zone(m) == "" }) {
 		return tolerates, Refusal{Reason: v1alpha1.ReasonZonesUnknown, Message: "any one voter or node may fail, but the voters' zones " +
@@ -119,18 +118,17 @@ func (o Observation) zone(m member) string {
 
 // crowded returns the node or zone with the most voters, breaking ties by name. It ignores voters
 // whose location is "".
-func crowded(voters []member, of func(member) string) (name string, ids []string) {
-	by := map[string][]string{}
+func crowded(voters []member, of func(member) string) (name string, most []member) {
+	by := map[string][]member{}
 	for _, m := range voters {
 		if where := of(m); where != "" {
-			by[where] = append(by[where], fmt.Sprint(m.id))
+			by[where] = append(by[where], m)
 		}
 	}
 	for where, there := range by {
-		if c := cmp.Compare(len(there), len(ids)); c > 0 || c == 0 && where < name {
-			name, ids = where, there
+		if c := cmp.Compare(len(there), len(most)); c > 0 || (c == 0 && where < name) {
+			name, most = where, there
 		}
 	}
-	slices.Sort(ids)
-	return name, ids
+	return name, most
 }

@@ -12,15 +12,19 @@ import (
 // recordDisks marks the PVCs of voters that were added later as formatted, as the function format does
 // for initial voters. The mark holds the PVC's UID, so it reveals a copy that was restored from a
 // backup. Such a copy may lack records that the voter has acknowledged.
+//
+// The new PVC of a voter stays unmarked until the old disk has left the voter set. That tells it apart from a
+// PVC whose volume has come back empty.
 func recordDisks(o Observation) []Action {
 	var acts []Action
 	for _, m := range wanted(o) {
 		c := m.claim
-		unmarked := c != nil && !c.Deleting && c.FormattedFor == ""
-		if !unmarked || isInitial(o.Identity.Voters, *c) {
+		if c == nil || c.Deleting || !o.neverVoted(c) {
 			continue
 		}
-		if m.pod != nil && m.pod.Running && m.pod.Claim == c.Name {
+		inVoterSet := slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
+		mayReplaceDisk := inVoterSet && !o.contributes(m)
+		if m.pod != nil && m.pod.Running && m.pod.Claim == c.Name && !mayReplaceDisk {
 			acts = append(acts, RecordFormatted{Claim: c.Name, UID: c.UID})
 		}
 	}

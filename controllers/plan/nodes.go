@@ -1,0 +1,183 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
+)
+
+// This file is about members that are on the wrong node. The operator never moves a member by itself, because
+// that may need a PVC to be deleted. It keeps such a member running, and names the command that moves it.
+
+// stranded reports whether only one node can mount the member's disk, and a new Pod could not be scheduled there.
+func (m member) stranded() bool {
+	return m.claim != nil && !m.claim.Deleting && (m.claim.PinnedTo.Cordoned || m.claim.PinnedTo.Excluded)
+}
+
+// heldInPlace reports whether a rollout must skip an outdated member, because it is stranded, or because it leads
+// and no other voter can be updated to take over.
+func (o Observation) heldInPlace(m member) bool {
+	if m.stranded() {
+		return true
+	}
+	voters := voterSet(o)
+	if m.id != o.View.Leader || len(voters) == 1 {
+		return false
+	}
+	return !slices.ContainsFunc(voters, func(other member) bool {
+		staysOutdated := other.pod.stays() && o.outdated(other.pod) && (other.stranded() || other.claimDeleting())
+		return other.id != m.id && !staysOutdated
+	})
+}
+
+// strandedMember reports an outdated member that the rollout has skipped because it is stranded.
+func strandedMember(o Observation) (Step, bool) {
+	for _, m := range members(o) {
+		if m.pod.stays() && o.outdated(m.pod) && m.stranded() {
+			reason, advice := o.strandedAdvice(m)
+			return stall(reason, "Pod %s is outdated but cannot be restarted: %s", m.pod.Name, advice)
+		}
+	}
+	return Step{}, false
+}
+
+// reportUnplaced adds the way out to a step that waits for the Pod of a stranded member. It needs a leader,
+// because only a leader can copy the log to a new disk.
+func reportUnplaced(o Observation, s Step) Step {
+	if s.Reason != v1alpha1.ReasonMemberNotReady || !LeaderConfirmed(o) {
+		return s
+	}
+	all := members(o)
+	i := slices.IndexFunc(all, func(m member) bool { return m.pod.stays() && !m.pod.Ready })
+	if i < 0 || !all[i].pod.unplaced() || !all[i].stranded() {
+		return s
+	}
+	m := all[i]
+	reason, advice := o.strandedAdvice(m)
+	s.Reason = reason
+	s.Message = fmt.Sprintf("Pod %s cannot be scheduled: %s", m.pod.Name, advice)
+	// A node is often cordoned only for a reboot, so a cordon stalls no sooner than any unschedulable Pod.
+	s.Stalled = s.Stalled || m.claim.PinnedTo.Excluded
+	return s
+}
+
+// strandedAdvice says why a member is stranded, and names both ways out.
+func (o Observation) strandedAdvice(m member) (reason, advice string) {
+	node := m.claim.PinnedTo
+	reason, why, keep := v1alpha1.ReasonNodeCordoned, "is cordoned", "run "+shellquote.Command("kubectl uncordon %s", node.Name)
+	if node.Excluded {
+		reason, why, keep = v1alpha1.ReasonNodeExcluded, "the podTemplate excludes", "allow that node again"
+	}
+	replace := o.howToReplace(m.claim)
+	if m.observer && m.pod.Node != "" { // a scheduled Pod keeps its PVC from being deleted
+		replace = o.howToReplaceWithPod(m.claim)
+	}
+	return reason, fmt.Sprintf("its disk is on node %s, which %s. Either %s, or replace PVC %s to move the member to another node. %s",
+		node.Name, why, keep, m.claim.Name, replace)
+}
+
+// Node is a node on which a voter's Pod of the wanted revision can be scheduled.
+type Node struct {
+	Name, Zone string
+}
+
+// domain is a kind of place that can fail as a whole.
+type domain struct {
+	kind, reason string
+	of           func(Node) string
+}
+
+var domains = []domain{
+	{kind: "node", reason: v1alpha1.ReasonNodeHoldsMajority, of: func(n Node) string { return n.Name }},
+	{kind: "zone", reason: v1alpha1.ReasonZoneHoldsMajority, of: func(n Node) string { return n.Zone }},
+}
+
+// place returns the node or zone in which a running voter is.
+func (o Observation) place(d domain, m member) string {
+	return d.of(Node{Name: m.pod.Node, Zone: o.zone(m)})
+}
+
+// crowd is a node or zone with so many voters that appends stop if it fails.
+type crowd struct {
+	domain
+	name   string
+	voters []member
+}
+
+// crowdAmong returns the crowd among the voters that contribute, or nil.
+func crowdAmong(o Observation, up []member) *crowd {
+	for _, d := range domains {
+		name, there := crowded(up, func(m member) string { return o.place(d, m) })
+		if len(up)-len(there) < majority(o) {
+			return &crowd{domain: d, name: name, voters: there}
+		}
+	}
+	return nil
+}
+
+// lastingCrowd returns the crowd of a quorum whose voters are all healthy and stay where they are, or nil. At any
+// other time it is either unsafe or pointless to move a voter.
+func lastingCrowd(o Observation) *crowd {
+	if !LeaderConfirmed(o) {
+		return nil
+	}
+	voters := voterSet(o)
+	changes := len(voters) != o.wantedVoters() || migratingVoter(o) != nil
+	busy := slices.ContainsFunc(voters, func(m member) bool { return !o.contributes(m) || o.outdated(m.pod) || !o.hasDisk(m) })
+	if len(voters) < placesNeeded || changes || busy {
+		return nil
+	}
+	return crowdAmong(o, voters)
+}
+
+// Crowded reports whether the observation should include Nodes, because a user may have to move a voter.
+func Crowded(o Observation) bool { return lastingCrowd(o) != nil }
+
+// placesNeeded is how many nodes or zones any number of voters needs to survive the loss of one of them.
+const placesNeeded = 3
+
+// Destinations returns the nodes to which a voter of a crowded node or zone could move. It returns nil if the
+// cluster has too few nodes or zones to avoid a crowd.
+func Destinations(o Observation) []Node {
+	c := lastingCrowd(o)
+	if c == nil {
+		return nil
+	}
+	voters := voterSet(o)
+	votersIn := map[string]int{}
+	for _, n := range o.Nodes {
+		votersIn[c.of(n)] = 0
+	}
+	for _, m := range voters {
+		votersIn[o.place(c.domain, m)]++
+	}
+	delete(votersIn, "")
+	if len(votersIn) < placesNeeded {
+		return nil
+	}
+	mayFail := len(voters) - majority(o)
+	return slices.DeleteFunc(slices.Clone(o.Nodes), func(n Node) bool { return c.of(n) == "" || votersIn[c.of(n)] >= mayFail })
+}
+
+// SpreadAdvice tells the user how to move a voter out of a crowded node or zone, or returns "". It prefers a voter
+// whose volume can follow, because that move deletes no PVC.
+func SpreadAdvice(o Observation) string {
+	if len(Destinations(o)) == 0 {
+		return ""
+	}
+	c := lastingCrowd(o)
+	enough := fmt.Sprintf("There are enough %ss to avoid that.", c.kind)
+	for _, m := range slices.Backward(c.voters) {
+		if !m.claim.Immovable {
+			return fmt.Sprintf("%s To move voter %d, run: %s", enough, m.id, shellquote.Command("kubectl delete pod -n %s %s", o.Want.Namespace, m.pod.Name))
+		}
+	}
+	m := c.voters[len(c.voters)-1]
+	if i := slices.IndexFunc(c.voters, func(m member) bool { return !o.cooldown(m).Stalled }); i >= 0 && o.cooldown(m).Stalled {
+		m = c.voters[i] // the last one has been replaced within the hour
+	}
+	return fmt.Sprintf("%s The volume of voter %d cannot follow it to a free %s, so replace PVC %s. %s", enough, m.id, c.kind, m.claim.Name,
+		o.howToReplace(m.claim))
+}

@@ -1,0 +1,166 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// excluded pins these members' PVCs to a node that the wanted revision excludes.
+func excluded(ids ...int32) change {
+	return claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Excluded: true} }, ids...)
+}
+
+// unscheduled makes these members' Pods unschedulable since a minute.
+func unscheduled(ids ...int32) change {
+	return func(o *Observation) {
+		waiting(corev1.PodReasonUnschedulable, ids...)(o)
+		pods(func(p *Pod) { p.Node, p.Created = "", now.Add(-time.Minute) }, ids...)(o)
+		lagging(time.Minute, ids...)(o)
+	}
+}
+
+// newPVC gives a voter a PVC that has never held a vote, on which it has copied the log.
+func newPVC(id int32) change {
+	return func(o *Observation) {
+		claims(func(c *Claim) { c.Name, c.UID, c.FormattedFor = "new", "u-new", "" }, id)(o)
+		pods(func(p *Pod) { p.Claim = "new" }, id)(o)
+		newDisk(id)(o)
+	}
+}
+
+func TestStrandedMembers(t *testing.T) {
+	run(t, map[string]row{
+		"a voter on an excluded node is skipped": {
+			o: quiet(upgrade(1000), excluded(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{Pod: "orders-0", UID: "u-0", NodeID: 0}},
+		},
+		"and then reported": {o: quiet(upgrade(0, 1, 1000, 1001), excluded(2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true},
+		"a leader without a possible successor does not hide that": {
+			o: quiet(upgrade(1000, 1001), excluded(0, 2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true,
+		},
+		"nor does it hold up the exchange": {
+			o: quiet(upgrade(1000, 1001), excluded(0, 2), deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
+		},
+		"an observer whose PVC is being deleted is not forgotten": {
+			o: quiet(upgrade(0, 1, 2, 1000), excluded(1001), deletingClaim(1001)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
+		},
+		"a drained voter may only wait for a reboot": {o: quiet(cordoned(2), unscheduled(2)), reason: v1alpha1.ReasonNodeCordoned},
+		"a voter that the spec keeps off its node waits in vain": {
+			o: quiet(excluded(2), unscheduled(2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true,
+		},
+	})
+	if s := Next(quiet(cordoned(1, 2), unscheduled(1, 2), noLeader)); strings.Contains(s.Message, "delete pvc") {
+		t.Errorf("without a leader, the message advises deleting a PVC: %s", s.Message)
+	}
+}
+
+func TestWaitBetweenReplacements(t *testing.T) {
+	previous := replacedEarlier(time.Minute, 0)
+	for name, c := range map[string]struct {
+		o     Observation
+		waits bool
+	}{
+		"the PVC is being deleted":                  {o: quiet(previous, deletingClaim(2))},
+		"the PVC is gone, and there is a new one":   {o: quiet(previous, newPVC(2))},
+		"the volume came back empty":                {o: quiet(previous, newDisk(2)), waits: true},
+		"the previous disk still votes":             {o: quiet(replacementRecorded(time.Minute, 0), newPVC(2)), waits: true},
+		"the previous voter has not joined again":   {o: quiet(previous, newPVC(2), want(func(w *Want) { w.Voters = 5 })), waits: true},
+		"another voter is behind":                   {o: build(5, 0, previous, newPVC(2), lagging(time.Minute, 4)), waits: true},
+		"the same node ID was replaced in the hour": {o: quiet(replacedEarlier(59*time.Minute, 2), newPVC(2)), waits: true},
+	} {
+		if s := Next(c.o); slices.ContainsFunc(s.Actions, is[RecordReplacement]) == c.waits {
+			t.Errorf("%s: got %v (%s), want a wait: %t", name, s.Actions, s.Message, c.waits)
+		}
+	}
+}
+
+// orderlyMove reports whether a replacement may follow the previous one at once.
+func (m *model) orderlyMove(a RecordReplacement) bool {
+	next, previous := a.Replacements[len(a.Replacements)-1], a.Replacements[len(a.Replacements)-2]
+	for _, c := range m.claims {
+		if !c.Deleting && (c.dir == next.DirectoryID || c.lostDir == next.DirectoryID) {
+			return false
+		}
+	}
+	return !slices.Contains(m.voters(), entry{id: previous.NodeID, dir: previous.DirectoryID})
+}
+
+// follow reconciles until the step has the reason, and does what its message says.
+func (m *model) follow(reason string) {
+	m.followAdvice(m.untilReason(reason).Message)
+}
+
+func TestDrainLocalDisksAtTheSpeedOfTheCopy(t *testing.T) {
+	m := formed(t, 3)
+	start := m.now
+	for id := range int32(3) {
+		m.claimOf(id).PinnedTo = PinnedNode{Name: "n", Cordoned: true}
+		m.drain(1, id)
+		m.follow(v1alpha1.ReasonNodeCordoned)
+		m.untilReason(v1alpha1.ReasonUpToDate)
+	}
+	m.endsWith(6, 0, 1, 2)
+	if took := m.now.Sub(start); took > 3*time.Minute {
+		t.Errorf("replacing three nodes took %s", took)
+	}
+}
+
+func TestNewNodeSelectorStopsNoVoter(t *testing.T) {
+	m := formed(t, 3)
+	start := m.now
+	for id := range int32(3) {
+		m.claimOf(id).PinnedTo = PinnedNode{Name: "n", Excluded: true}
+	}
+	m.revision = "r2"
+	m.plan = func(o Observation) Step {
+		if len(m.liveVoters()) < 3 {
+			t.Fatalf("fewer than three voters run\n%s", m)
+		}
+		return Next(o)
+	}
+	for range 3 {
+		m.follow(v1alpha1.ReasonNodeExcluded)
+	}
+	m.endsWith(6, 0, 1, 3)
+	if took := m.now.Sub(start); took > 3*time.Minute {
+		t.Errorf("replacing three nodes took %s", took)
+	}
+}
+
+func TestSpreadAdvice(t *testing.T) {
+	nodes := func(nodes ...Node) change { return func(o *Observation) { o.Nodes = nodes } }
+	immovable := func(ids ...int32) change { return claims(func(c *Claim) { c.Immovable = true }, ids...) }
+	namespace := want(func(w *Want) { w.Namespace = "shop" })
+	together, spare := on("a", 1, 2), nodes(Node{Name: "a"}, Node{Name: "b"})
+	for name, c := range map[string]struct {
+		o    Observation
+		want string
+	}{
+		"a free node":                {o: quiet(namespace, together, spare), want: "enough nodes to avoid that. To move voter 2, run: kubectl delete pod -n shop orders-2"},
+		"one volume can follow":      {o: quiet(namespace, together, spare, immovable(2)), want: "kubectl delete pod -n shop orders-1"},
+		"no volume can follow":       {o: quiet(namespace, together, spare, immovable(1, 2)), want: "kubectl delete pvc -n shop c2 --wait=false"},
+		"one was replaced recently":  {o: quiet(together, spare, immovable(1, 2), replacedEarlier(time.Minute, 2)), want: "replace PVC c1"},
+		"two nodes":                  {o: quiet(together, nodes(Node{Name: "a"}, Node{Name: "node-0"}))},
+		"all on one of two nodes":    {o: quiet(on("a", 0, 1, 2), spare)},
+		"the nodes are unknown":      {o: quiet(together)},
+		"no node holds a majority":   {o: quiet(on(""), spare)},
+		"a rolling update is due":    {o: quiet(together, spare, upgrade(0))},
+		"a voter is being exchanged": {o: quiet(together, spare, deletingClaim(0))},
+		"a voter is down":            {o: build(5, 0, on("a", 0, 1, 2), spare, lagging(time.Minute, 4))},
+		"five voters on three nodes": {o: build(5, 0, on("a", 0, 1, 2), nodes(Node{Name: "node-3"})), want: "To move voter 2"},
+		"a free zone": {
+			o: quiet(on(""), inZone("x", 0, 1), inZone("y", 2), nodes(Node{Name: "b", Zone: "z"})), want: "enough zones to avoid that. To move voter 1",
+		},
+		"two zones": {o: quiet(on(""), inZone("x", 0, 1), inZone("y", 2), nodes(Node{Name: "b", Zone: "y"}, Node{Name: "c"}))},
+	} {
+		got := SpreadAdvice(c.o)
+		if _, why := FaultTolerance(c.o); !strings.Contains(got, c.want) || (got == "") != (c.want == "") || !strings.HasSuffix(why.Message, got) {
+			t.Errorf("%s: the advice is %q and the condition %q, want %q", name, got, why.Message, c.want)
+		}
+	}
+}
