@@ -94,13 +94,16 @@ func refusalOf(what string, pod bool, err error) *refusal {
 		refused.Message = fmt.Sprintf("the API server rejects %s for now: %v", what, err)
 	case !denied:
 		return nil
-	case pod && !says(" in API group "):
+	case pod && !deniedByRBAC(status.Status().Message):
 		// Blame the Pod template, unless the message is that of a missing RBAC permission.
 		refused.Reason = v1alpha1.ReasonInvalidTemplate
 		refused.Message = fmt.Sprintf("the API server rejects Pod %s: %v", what, err)
 	}
 	return refused
 }
+
+// deniedByRBAC reports whether a message of the API server is that of a missing permission.
+func deniedByRBAC(message string) bool { return strings.Contains(message, " in API group ") }
 
 // outcome is the result of a reconcile: the planner's reason, or why the step could not be executed.
 type outcome struct {

@@ -45,7 +45,7 @@ func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scope
 		return err
 	}
 	sec.step = access.StepOf(sec.facts, sec.record)
-	if sec.problem == nil && (sec.step != identity.StepPlain || sec.facts.Spec.ModeOrDefault() != v1alpha1.ModePlain) {
+	if sec.needsMount() {
 		for i, p := range s.obs.Pods {
 			s.obs.Pods[i].LacksSecret = !slices.Contains(s.mounting, p.NodeID)
 		}
@@ -148,6 +148,14 @@ func externalHosts(e *v1alpha1.ExternalStatus, nodeID int32) []string {
 		}
 	}
 	return hosts
+}
+
+// needsMount reports whether every member's Pod has to mount its Secret.
+func (sec *security) needsMount() bool {
+	if sec == nil || sec.problem != nil {
+		return false
+	}
+	return sec.step != identity.StepPlain || sec.facts.Spec.ModeOrDefault() != v1alpha1.ModePlain
 }
 
 // unwritten reports whether a member's Secret has a pending write.

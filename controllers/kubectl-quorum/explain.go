@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,14 +29,26 @@ import (
 func newExplain(c *cluster) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [NAME]",
-		Short: "Explain why a quorum is waiting, and what the operator does next",
+		Short: "Explain why a quorum is waiting, or what applying a file would do",
 		Long: `Observe a quorum and run the operator's planner on it, without changing anything.
 
-It needs RBAC permissions to read the quorum's objects and to create pods/portforward.`,
+With -f, predict what applying the MetadataQuorums in a file would do: which members restart, whether leadership
+moves, and which replicas and PVCs change. The exit code is 1 if a spec would be rejected or would stall. The forecast
+assumes that new Pods are scheduled and start, so it does not detect a wrong image or a lack of capacity.
+
+It needs RBAC permissions to read the quorum's objects and to create pods/portforward. With -f, it also needs to patch
+the quorum, which it does only as a dry run.`,
+		Example: `  kubectl quorum explain orders
+  kubectl quorum explain -f orders.yaml
+  kubectl kustomize overlays/prod | kubectl quorum explain -f -`,
 		Args: cobra.MaximumNArgs(1),
 	}
+	file := cmd.Flags().StringP("filename", "f", "", "predict the effects of applying this `file`, or - for the standard input")
 	asJSON := remote.JSONFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if cmd.Flags().Changed("filename") {
+			return c.explainFile(cmd.Context(), *file, args, asJSON())
+		}
 		mq, err := c.quorum(cmd.Context(), args)
 		if err != nil {
 			return err
@@ -68,13 +81,18 @@ type explanation struct {
 	namespace string
 }
 
-func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
-	r := &controllers.MetadataQuorumReconciler{
+// reconciler returns the operator's reconciler, with the plugin's access to the cluster and the members.
+func (c *cluster) reconciler(mq *v1alpha1.MetadataQuorum) *controllers.MetadataQuorumReconciler {
+	return &controllers.MetadataQuorumReconciler{
 		Client: c.Client, APIReader: c.Client, Admin: remoteMembers{quorum.Client{Dial: c.dial, Timeout: 10 * time.Second}},
-		// Use the image in the status, because the operator's default image is not stored in the cluster.
-		DefaultImage: mq.Status.Image,
+		// Use the image in the status, because the operator's default image is not stored in the cluster. A new quorum
+		// has no status, and any name will do for it.
+		DefaultImage: cmp.Or(mq.Status.Image, "kraft-operator"),
 	}
-	seen, step, err := r.Explain(ctx, mq)
+}
+
+func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
+	seen, step, err := c.reconciler(mq).Explain(ctx, mq)
 	if err := errors.Join(err, c.forwardingDenied()); err != nil {
 		return nil, err
 	}

@@ -30,6 +30,8 @@ func newRoot(c *cluster, env *remote.Env) *cobra.Command {
 		Short: "Inspect and administer MetadataQuorums",
 		Example: `  kubectl quorum status orders             # show the members, the leader and any problems
   kubectl quorum explain orders            # show why it is waiting, and the operator's next step
+  kubectl quorum explain -f orders.yaml    # show what applying a file would restart
+  kubectl quorum restart orders            # restart the members, one at a time
   kubectl quorum handoff orders --to 1     # move leadership to member 1
   kubectl quorum put orders greeting hello
   kubectl quorum get orders greeting
@@ -44,7 +46,7 @@ func newRoot(c *cluster, env *remote.Env) *cobra.Command {
 	}
 	root.SetFlagErrorFunc(remote.FlagError)
 	c.bind(root.PersistentFlags())
-	root.AddCommand(newStatus(c), newExplain(c), newReport(c), newAdopt(c), remote.Version(env))
+	root.AddCommand(newStatus(c), newExplain(c), newRestart(c), newReport(c), newAdopt(c), remote.Version(env))
 	root.AddCommand(remote.ByName(env, c.locate)...)
 	return root
 }

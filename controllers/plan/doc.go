@@ -62,7 +62,7 @@
 //
 // Reading order: observation.go, action.go, plan.go, members.go, stage.go, bootstrap.go, discard.go,
 // rollout.go, gates.go, handoff.go, trial.go, memory.go, repair.go,
-// observers.go, voters*.go, replace.go, nodes.go, recover.go.
+// observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.
 package plan

@@ -257,5 +257,8 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 	if got := len(m.voters()); got != m.wanted() || len(m.pods) != got+int(m.want.Observers) {
 		fail("%d voters and %d Pods, want %d voters and %d observers\n%s", got, len(m.pods), m.wanted(), m.want.Observers, m)
 	}
+	if draw(0, 2) == 0 {
+		m.checkForecast(draw)
+	}
 	return m
 }

@@ -1,0 +1,204 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
+)
+
+// manifest returns the quorum orders with these fields in its spec.
+func manifest(spec string) string {
+	return "{apiVersion: kraft-operator.io/v1alpha1, kind: MetadataQuorum, metadata: {name: orders, namespace: default},\n" +
+		" spec: {rollout: {minReadySeconds: 0}, " + spec + "}}\n"
+}
+
+func TestReadManifests(t *testing.T) {
+	const block = "apiVersion: kraft-operator.io/v1alpha1\nkind: MetadataQuorum\nmetadata:\n  name: orders\n"
+	for input, want := range map[string]int{
+		block: 1,
+		"\ufeff" + strings.ReplaceAll(block, "\n", "\r\n"):                         1,
+		"---\n# a comment\n---\nkind: Service\n---\n" + block + "---\n" + block:    2,
+		`{"kind": "List", "items": [{"kind": "MetadataQuorum"}, {"kind": "Pod"}]}`: 1,
+		"":            0,
+		"just a text": 0,
+	} {
+		if got, err := readManifests("-", strings.NewReader(input)); err != nil || len(got) != want {
+			t.Errorf("%q: got %d quorums and %v, want %d", input, len(got), err, want)
+		}
+	}
+	if _, err := readManifests(t.TempDir(), nil); err == nil || !strings.Contains(err.Error(), "kubectl kustomize") {
+		t.Errorf("a directory: got %v, want the command that renders it", err)
+	}
+}
+
+// forecasts runs the plugin against a quorum of real members.
+type forecasts struct {
+	*quorumtest.Cluster
+	orders *v1alpha1.MetadataQuorum
+}
+
+func (f forecasts) run(t *testing.T, stdin string, args ...string) (string, error) {
+	t.Helper()
+	var out bytes.Buffer
+	c := &cluster{Client: f.Client, namespace: "default"}
+	c.dialPod = func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(port)))
+	}
+	root := newRoot(c, &remote.Env{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: io.Discard, LookupEnv: os.LookupEnv})
+	root.SetArgs(args)
+	err := root.ExecuteContext(t.Context())
+	return out.String(), err
+}
+
+func (f forecasts) predict(t *testing.T, spec string) forecast {
+	t.Helper()
+	out, err := f.run(t, manifest(spec), "explain", "-f", "-", "-o", "json")
+	var list []forecast
+	if json.Unmarshal([]byte(out), &list) != nil || len(list) != 1 || list[0].Stalled != (err != nil) {
+		t.Fatalf("explain -f with %s: %v\n%s", spec, err, out)
+	}
+	return list[0]
+}
+
+func (f forecasts) apply(t *testing.T, spec string) {
+	t.Helper()
+	found, err := readManifests("-", strings.NewReader(manifest(spec)))
+	if err == nil {
+		err = f.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(found[0]), client.FieldOwner("gitops"), client.ForceOwnership)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// restartedBy makes a change, and returns the Pods that have been replaced once the quorum is ready.
+func (f forecasts) restartedBy(t *testing.T, change func()) []string {
+	t.Helper()
+	uids := func() map[string]types.UID {
+		var pods corev1.PodList
+		if err := f.Client.List(t.Context(), &pods); err != nil {
+			t.Fatal(err)
+		}
+		byName := map[string]types.UID{}
+		for _, p := range pods.Items {
+			byName[p.Name] = p.UID
+		}
+		return byName
+	}
+	before := uids()
+	change()
+	f.AwaitReady(t, f.orders)
+	after := uids()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(before)), func(name string) bool { return after[name] == "" || after[name] == before[name] })
+}
+
+func TestExplainFileAndRestart(t *testing.T) {
+	f := forecasts{Cluster: quorumtest.Start(t), orders: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders"}}}
+	const one = "voters: {replicas: 1}, observers: {replicas: 1}"
+	if got := f.predict(t, one); !got.New || got.Stalled || !slices.Equal(got.Started, []string{"orders-0", "orders-1000"}) {
+		t.Errorf("a new quorum: %+v", got)
+	}
+	f.apply(t, one)
+	f.AwaitReady(t, f.orders)
+
+	t.Run("a spec that would stall fails, and nothing is changed", func(t *testing.T) {
+		for spec, want := range map[string]string{
+			"config: {no.such.key: 1}": "InvalidConfig",
+			"podTemplate: {spec: {containers: [{name: quorum, resources: {requests: {cpu: 2}, limits: {cpu: 1}}}]}}": "must be less than or equal to cpu limit",
+			"voter: {}":    "voter",
+			"topic: other": "topic",
+		} {
+			out, err := f.run(t, manifest(one+", "+spec), "explain", "-f", "-")
+			if err == nil || !strings.Contains(out+err.Error(), want) {
+				t.Errorf("%s: %v, want an error and %q\n%s", spec, err, want, out)
+			}
+		}
+		if restarted := f.restartedBy(t, func() {}); f.orders.Generation != 1 || len(restarted) > 0 {
+			t.Errorf("the generation is %d, and %v have restarted", f.orders.Generation, restarted)
+		}
+	})
+
+	t.Run("the predicted Pods restart", func(t *testing.T) {
+		for _, c := range []struct {
+			spec     string
+			restarts int
+		}{
+			{spec: one + ", services: {labels: {team: a}}"},
+			{spec: "voters: {replicas: 1}, observers: {replicas: 1, config: {max.connections: 500}}", restarts: 1},
+			{spec: one, restarts: 1}, // the field is removed
+			{spec: one + ", security: {mode: Mixed}", restarts: 2},
+			{spec: one + ", security: {mode: Mixed}, podTemplate: {metadata: {labels: {team: a}}}", restarts: 2},
+		} {
+			predicted := slices.Sorted(slices.Values(f.predict(t, c.spec).Restarted))
+			if got := f.restartedBy(t, func() { f.apply(t, c.spec) }); !slices.Equal(got, predicted) || len(got) != c.restarts {
+				t.Errorf("%s: %v were predicted, and %v have restarted, want %d", c.spec, predicted, got, c.restarts)
+			}
+		}
+	})
+
+	t.Run("restart replaces every Pod", func(t *testing.T) {
+		got := f.restartedBy(t, func() {
+			if out, err := f.run(t, "", "restart", "orders"); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+		})
+		if len(got) != 2 {
+			t.Errorf("%v have restarted, want both members", got)
+		}
+	})
+}
+
+func TestDryApplyRemovesOnlyTheDeployersFields(t *testing.T) {
+	c := &cluster{Client: quorumtest.Start(t).Client}
+	const before, after = "paused: true, config: {log.format: json}", "paused: true"
+	for _, tool := range []string{"server-side", "kubectl", "helm"} {
+		object, _ := readManifests("-", strings.NewReader(manifest(before)))
+		next, _ := readManifests("-", strings.NewReader(manifest(after)))
+		object[0].SetName(tool)
+		next[0].SetName(tool)
+		if tool == "kubectl" {
+			previous, _ := json.Marshal(object[0])
+			object[0].SetAnnotations(map[string]string{corev1.LastAppliedConfigAnnotation: string(previous)})
+		}
+		var err error
+		if tool == "server-side" {
+			err = c.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(object[0]), client.FieldOwner(tool))
+		} else {
+			err = c.Create(t.Context(), object[0], client.FieldOwner(tool))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		scale := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"observers":{"replicas":4}}}`))
+		if err := c.Patch(t.Context(), object[0], scale, client.FieldOwner("autoscaler")); err != nil {
+			t.Fatal(err)
+		}
+		live, applied, err := c.dryApply(t.Context(), next[0])
+		if err != nil {
+			t.Fatalf("%s: %v", tool, err)
+		}
+		if (applied.Spec.Config != nil && len(*applied.Spec.Config) > 0) || *applied.Spec.Observers.Replicas != 4 {
+			t.Errorf("%s: config is %v with %d observers, want none and 4", tool, applied.Spec.Config, *applied.Spec.Observers.Replicas)
+		}
+		if err := c.restart(t.Context(), live); err == nil || !strings.Contains(err.Error(), "is paused") {
+			t.Errorf("restarting a paused quorum: got %v, want a refusal", err)
+		}
+	}
+}

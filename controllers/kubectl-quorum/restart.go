@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
+)
+
+// restartManager is the field manager of spec.rollout.restartedAt. Its name does not start with kubectl, because Flux
+// removes the fields of such managers, which would end the restart halfway.
+const restartManager = "quorum-restart"
+
+func newRestart(c *cluster) *cobra.Command {
+	return &cobra.Command{
+		Use:   "restart NAME",
+		Short: "Restart all members, one at a time",
+		Long: `Start a rolling restart of all members, by setting spec.rollout.restartedAt. The operator restarts one member at a
+time, and the leader hands off first. The command does not wait for that.`,
+		Example: "  kubectl quorum restart orders",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return errors.New("no quorum is named: run kubectl quorum restart NAME")
+			}
+			mq, err := c.quorum(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
+			return c.restart(cmd.Context(), mq)
+		},
+	}
+}
+
+func (c *cluster) restart(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
+	switch spec := v1alpha1.Resolve(&mq.Spec); {
+	case *spec.Paused:
+		return fmt.Errorf("%s is paused, so the operator would restart nothing. To resume it, run: %s", mq.Name,
+			shellquote.Command(`kubectl patch mq -n %s %s --type merge -p '{"spec":{"paused":false}}'`, mq.Namespace, mq.Name))
+	case *spec.Hibernated:
+		return fmt.Errorf("%s is hibernated, so it has no members to restart", mq.Name)
+	}
+	at, err := c.serverTime(ctx, mq)
+	if err != nil {
+		return err
+	}
+	for i := range c.members { // only Pods that are older are restarted, and times have whole seconds
+		if created := c.members[i].CreationTimestamp; !created.Time.Before(at) {
+			at = created.Add(time.Second)
+		}
+	}
+	if err := c.setRestartedAt(ctx, mq, at); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.out, "The operator is restarting the members of %s/%s, one at a time. To follow it, run: %s\n", mq.Namespace, mq.Name,
+		shellquote.Command("kubectl get mq -n %s %s --watch", mq.Namespace, mq.Name))
+	return nil
+}
+
+// serverTime returns the API server's time, with which it stamps a dry run. This machine's clock may be ahead,
+// which would postpone the restart.
+func (c *cluster) serverTime(ctx context.Context, mq *v1alpha1.MetadataQuorum) (time.Time, error) {
+	probe := mq.DeepCopy()
+	if err := c.setRestartedAt(ctx, probe, time.Unix(0, 0), client.DryRunAll); err != nil {
+		return time.Time{}, err
+	}
+	for _, entry := range probe.ManagedFields {
+		if entry.Manager == restartManager && entry.Time != nil {
+			return entry.Time.Time, nil
+		}
+	}
+	return time.Now().Truncate(time.Second), nil
+}
+
+func (c *cluster) setRestartedAt(ctx context.Context, mq *v1alpha1.MetadataQuorum, at time.Time, opts ...client.PatchOption) error {
+	patch := fmt.Appendf(nil, `{"spec":{"rollout":{"restartedAt":%q}}}`, at.UTC().Format(time.RFC3339))
+	if err := c.Patch(ctx, mq, client.RawPatch(types.MergePatchType, patch), append(opts, client.FieldOwner(restartManager))...); err != nil {
+		return fmt.Errorf("set spec.rollout.restartedAt of %s: %w", mq.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package plan
+
+import (
+	"slices"
+	"time"
+)
+
+// This file predicts what a spec will do. It runs Next again and again on a simulated cluster (forecast_cluster.go),
+// so it has no rules of its own that could differ from the operator's.
+
+// Forecast is what the operator will do until the spec is in effect, provided that nothing else fails.
+type Forecast struct {
+	// Reason and Message are those of the last step. If Stalls is true, the spec does not take effect without a
+	// user's action, and they say why.
+	Reason, Message string
+	Stalls          bool
+	// Incomplete is true if the prediction ends early, at the action that Message describes.
+	Incomplete bool
+
+	Restarted []int32 // members whose Pods are replaced, in that order
+	Started   []int32 // members that get a Pod, and have none now
+	Stopped   []int32 // members whose Pods are deleted and not replaced
+	// LeaderMoves is true if Leader, the current leader, hands off.
+	LeaderMoves bool
+	Leader      int32
+
+	Voters, Observers Replicas
+	// Claims are the actions that create, resize, park, reuse or delete a PVC, or change whether it outlives
+	// the quorum. Others are those on Services, Secrets, PDBs and the backup.
+	Claims, Others []Action
+}
+
+// Replicas is the size of a pool now and in the end.
+type Replicas struct{ From, To int }
+
+const (
+	// forecastHorizon is how long a forecast waits for the next action. It exceeds every delay of the planner.
+	forecastHorizon = 48 * time.Hour
+	// forecastStepsMax ends a forecast in which the planner never comes to rest.
+	forecastStepsMax = 20_000
+)
+
+// Predict returns the forecast for an observation. The function check says whether the API server would reject an
+// action, and returns the zero value if not.
+func Predict(o Observation, check func(Action) Refusal) Forecast {
+	c := newSimulation(o)
+	f := Forecast{Leader: noNodeID}
+	if LeaderConfirmed(o) {
+		f.Leader = o.View.Leader
+	}
+	c.run(&f, check)
+	f.Voters = Replicas{From: len(voterSet(o)), To: len(voterSet(c.o))}
+	f.Observers = Replicas{From: len(observerSlots(o)), To: len(observerSlots(c.o))}
+	return f
+}
+
+// run reconciles until the spec is in effect, or no more actions follow.
+func (c *simulation) run(f *Forecast, check func(Action) Refusal) {
+	idle := time.Duration(0)
+	for range forecastStepsMax {
+		step := Next(c.o)
+		c.o.Memory = Remember(c.o)
+		progress, rejected := c.execute(step, f, check)
+		if f.Incomplete {
+			return
+		}
+		f.Reason, f.Message = step.Reason, step.Message
+		if rejected.Reason != "" {
+			f.Reason, f.Message = rejected.Reason, rejected.Message
+		}
+		atRest := Done(f.Reason) || c.o.Want.Paused || c.o.Want.Deleting
+		switch untilRestart := c.o.Want.RestartedAt.Sub(c.o.Now); {
+		case progress:
+			idle = 0
+			c.pass(time.Second)
+		case Done(f.Reason) && untilRestart > 0:
+			c.pass(untilRestart)
+		case atRest:
+			return
+		case idle >= forecastHorizon:
+			f.Stalls = true
+			return
+		default:
+			wait := max(idle, time.Second)
+			idle += wait
+			c.pass(wait)
+		}
+	}
+	f.Incomplete = true
+}
+
+// execute applies a step's actions as the reconciler would. It reports whether any had an effect, and the first rejection.
+func (c *simulation) execute(step Step, f *Forecast, check func(Action) Refusal) (progress bool, rejected Refusal) {
+	var results Results
+	for _, a := range step.Actions {
+		if !results.Admit(c.o, a) {
+			continue
+		}
+		if r := check(a); r.Reason != "" {
+			results.Record(a, Rejected)
+			if rejected.Reason == "" {
+				rejected = r
+			}
+			continue
+		}
+		results.Record(a, Succeeded)
+		if _, dryRun := a.(CheckPod); dryRun {
+			continue
+		}
+		if !c.apply(a) {
+			f.Reason, f.Message, f.Incomplete = step.Reason, Describe(a), true
+			break
+		}
+		f.record(a, c)
+		progress = true
+	}
+	return progress, rejected
+}
+
+// record adds an action that has just been applied.
+func (f *Forecast) record(a Action, c *simulation) {
+	switch a := a.(type) {
+	case EvictPod:
+		f.stop(a.NodeID)
+	case DeletePod:
+		f.stop(a.NodeID)
+	case StopMembers:
+		for _, p := range c.o.Pods {
+			f.stop(p.NodeID)
+		}
+	case CreateMemberPod:
+		f.start(a.NodeID, c.lastClaim[a.NodeID] == a.Claim)
+	case HandOff:
+		f.LeaderMoves = f.LeaderMoves || a.Leader == f.Leader
+	case CreateClaim, ResizeClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, OwnClaim:
+		f.Claims = append(f.Claims, a)
+	case CreateShared, ApplyShared, ApplyExternal, DeleteExternal, WriteSecrets, ProtectClaim, CreateBackupPod, DeleteBackupPod:
+		f.Others = append(f.Others, a)
+	default:
+	}
+}
+
+func (f *Forecast) stop(id int32) {
+	if !slices.Contains(f.Stopped, id) {
+		f.Stopped = append(f.Stopped, id)
+	}
+}
+
+// start records a new Pod. On another PVC it is a new member, even if it reuses a node ID.
+func (f *Forecast) start(id int32, sameClaim bool) {
+	i := slices.Index(f.Stopped, id)
+	if i < 0 || !sameClaim {
+		f.Started = append(f.Started, id)
+		return
+	}
+	f.Stopped = slices.Delete(f.Stopped, i, i+1)
+	f.Restarted = append(f.Restarted, id)
+}
