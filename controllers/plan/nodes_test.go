@@ -141,7 +141,7 @@ func TestSpreadAdvice(t *testing.T) {
 		o    Observation
 		want string
 	}{
-		"a free node":                {o: quiet(namespace, together, spare), want: "enough nodes to avoid that. To move voter 2, run: kubectl delete pod -n shop orders-2"},
+		"a free node":                {o: quiet(namespace, together, spare), want: "To move voter 2, run: kubectl delete pod -n shop orders-2"},
 		"one volume can follow":      {o: quiet(namespace, together, spare, immovable(2)), want: "kubectl delete pod -n shop orders-1"},
 		"no volume can follow":       {o: quiet(namespace, together, spare, immovable(1, 2)), want: "kubectl delete pvc -n shop c2 --wait=false"},
 		"one was replaced recently":  {o: quiet(together, spare, immovable(1, 2), replacedEarlier(time.Minute, 2)), want: "replace PVC c1"},
