@@ -25,7 +25,7 @@ type Forecast struct {
 	Leader      int32
 
 	Voters, Observers Replicas
-	// Claims are the actions that create, resize, park, reuse or delete a PVC, or change whether it outlives
+	// Claims are the actions that create, resize, modify, park, reuse or delete a PVC, or change whether it outlives
 	// the quorum. Others are those on Services, Secrets, PDBs and the backup.
 	Claims, Others []Action
 }
@@ -132,7 +132,7 @@ func (f *Forecast) record(a Action, c *simulation) {
 		f.start(a.NodeID, c.lastClaim[a.NodeID] == a.Claim)
 	case HandOff:
 		f.LeaderMoves = f.LeaderMoves || a.Leader == f.Leader
-	case CreateClaim, ResizeClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, OwnClaim:
+	case CreateClaim, ResizeClaim, ModifyClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, OwnClaim:
 		f.Claims = append(f.Claims, a)
 	case CreateShared, ApplyShared, ApplyExternal, DeleteExternal, WriteSecrets, ProtectClaim, CreateBackupPod, DeleteBackupPod:
 		f.Others = append(f.Others, a)

@@ -113,6 +113,7 @@ func (c *simulation) applyToClaims(a Action) bool {
 		o.Claims = append(o.Claims, Claim{
 			Name: a.Name, UID: c.uid(), NodeID: a.NodeID, ClusterID: a.ClusterID, Image: a.Image, Initial: a.Initial, Created: o.Now,
 			Class: o.Want.Class, Mode: o.Want.Mode, Asked: ClaimSize(*o), Volume: ClaimSize(*o), Provisioned: true, Owned: o.Want.DeleteWithQuorum,
+			Attributes: Attributes{Class: o.Want.AttributesClass},
 		})
 		slices.SortFunc(o.Claims, func(a, b Claim) int { return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Name, b.Name)) })
 		c.disks[a.Name] = string(c.uid())
@@ -131,6 +132,8 @@ func (c *simulation) applyToClaims(a Action) bool {
 		claim := o.claim(a.Name)
 		claim.Asked, claim.Volume, claim.Resize = a.To, a.To, Resize{}
 		c.freeSpace(claim.NodeID)
+	case ModifyClaim:
+		o.claim(a.Name).Attributes = Attributes{Class: a.Class}
 	case DeleteClaim:
 		o.claim(a.Name).Deleting = true
 	case DiscardClaim:

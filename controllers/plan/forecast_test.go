@@ -135,6 +135,10 @@ func TestForecasts(t *testing.T) {
 			o:    build(3, 0, upgrade(), leader(0), want(func(w *Want) { w.Voters = 1 })),
 			want: summary{Reason: done, Restarted: []int32{0}, Stopped: []int32{1, 2}, Claims: "park PVC c2, park PVC c1"},
 		},
+		"another VolumeAttributesClass": {
+			o:    build(1, 0, volumes, want(func(w *Want) { w.AttributesClass = "fast" })),
+			want: summary{Reason: done, Claims: Describe(ModifyClaim{Name: "c0", Class: "fast"})},
+		},
 		"hibernation": {
 			o: build(3, 0, want(func(w *Want) { w.Hibernated = true })), want: summary{Reason: v1alpha1.ReasonHibernated, Stopped: []int32{0, 1, 2}},
 		},
