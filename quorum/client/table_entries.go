@@ -1,7 +1,6 @@
 package client
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"iter"
 	"strings"
@@ -35,8 +34,8 @@ func pack(r record.Record) packedEntry {
 }
 
 func packOmitted(r record.Record) packedEntry {
-	sum := sha256.Sum256(r.Value)
-	r.Value = binary.BigEndian.AppendUint32(sum[:], uint32(len(r.Value)))
+	sum := binary.BigEndian.AppendUint64(nil, checksum(r.Value))
+	r.Value = binary.BigEndian.AppendUint32(sum, uint32(len(r.Value)))
 	p := pack(r)
 	p.omitted = true
 	return p
@@ -56,7 +55,7 @@ func (p packedEntry) unpack() Entry {
 		Value:     rest[16:],
 	}
 	if p.omitted {
-		e.Omitted = &Omitted{Size: int(binary.BigEndian.Uint32(e.Value[sha256.Size:])), SHA256: [sha256.Size]byte(e.Value)}
+		e.Omitted = &Omitted{Size: int(binary.BigEndian.Uint32(e.Value[8:])), sum: binary.BigEndian.Uint64(e.Value)}
 		e.Value = nil
 	}
 	return e

@@ -2,9 +2,9 @@ package client
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -17,9 +17,15 @@ const keyOverhead = 128
 
 // Omitted describes a value that a table does not hold. See TableOptions.KeepValue and MaxBytes.
 type Omitted struct {
-	Size   int
-	SHA256 [sha256.Size]byte
+	Size int
+	sum  uint64
 }
+
+// checksumSeed keeps a writer from computing two values with the same checksum. A cryptographic hash would take most of a
+// load's time.
+var checksumSeed = maphash.MakeSeed()
+
+func checksum(value []byte) uint64 { return maphash.Bytes(checksumSeed, value) }
 
 // Size returns the length of the entry's value, also if that is omitted.
 func (e Entry) Size() int {
@@ -32,7 +38,7 @@ func (e Entry) Size() int {
 // HasValue reports whether data is the entry's value, also if that is omitted.
 func (e Entry) HasValue(data []byte) bool {
 	if e.Omitted != nil {
-		return e.Omitted.Size == len(data) && e.Omitted.SHA256 == sha256.Sum256(data)
+		return e.Omitted.Size == len(data) && e.Omitted.sum == checksum(data)
 	}
 	return bytes.Equal(e.Value, data)
 }
