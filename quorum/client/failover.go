@@ -1,6 +1,7 @@
 package client
 
 import (
+	"runtime"
 	"time"
 )
 
@@ -14,6 +15,24 @@ const (
 	// the probes of its many clients back off.
 	probeEagerlyFor = 3 * time.Second
 )
+
+// afterSilence is time.AfterFunc for a timer that blames a member for its silence. In a process that lacks CPU time, the response
+// may have arrived long ago, and the goroutine that reads it may still wait for its turn. So the timer first lets that one run.
+func afterSilence(d time.Duration, f func()) *time.Timer {
+	const noticeable, maxTurns = 10 * time.Millisecond, 4
+	return time.AfterFunc(d, func() {
+		for range maxTurns {
+			began := time.Now()
+			runtime.Gosched()
+			lag := time.Since(began)
+			if lag < noticeable {
+				break
+			}
+			time.Sleep(lag)
+		}
+		f()
+	})
+}
 
 // stall is a reason to ask the other members who leads.
 type stall uint8
@@ -107,7 +126,7 @@ func (w *stallWatch) expect(within time.Duration, forwardable bool) {
 	m.watches[w] = struct{}{}
 	w.due, w.forwardable = time.Now().Add(within), forwardable
 	if w.timer == nil {
-		w.timer = time.AfterFunc(within, w.expire)
+		w.timer = afterSilence(within, w.expire)
 	} else {
 		w.timer.Reset(within)
 	}

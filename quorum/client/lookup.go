@@ -312,8 +312,10 @@ func (s *session) isWorthWaitingFor(m *member) bool {
 	switch {
 	case !m.question.pending:
 		return false
-	case m.question.sent || len(m.openings) == 0:
+	case m.question.sent:
 		return waited < stallAfter
+	case len(m.openings) == 0: // the goroutine that asks has not run yet
+		return true
 	}
 	// A handshake that the member takes part in is slow because one side lacks CPU time. Another one would be slower.
 	return slices.ContainsFunc(m.openings, func(o *opening) bool { return !o.overdue || (o.answered && waited < keepIdleFor) })

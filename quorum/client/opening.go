@@ -32,7 +32,6 @@ type opening struct {
 	accepted bool // the TCP connection is established
 	answered bool // the member has sent a byte
 	overdue  bool
-	timer    *time.Timer // sets overdue
 }
 
 // openingState reports whether a connection to the member is overdue, and whether the member has accepted one.
@@ -111,23 +110,25 @@ func (s *session) open(m *member) {
 	ctx, cancel := context.WithCancel(s.life)
 	wait := m.budget.take(max(s.users, 1))
 	o := &opening{cancel: cancel, began: time.Now(), overdue: m.budget.silent}
-	o.timer = time.AfterFunc(max(wait, 0)+stallAfter, func() { s.openingIsOverdue(m, o) })
 	m.openings = append(m.openings, o)
 	timeout := connectTimeout << min(m.budget.timeouts, 4)
 	go func() {
 		defer cancel()
-		defer o.timer.Stop()
 		sleep.For(ctx, wait)
 		k, err := s.connect(ctx, m, o, timeout)
 		s.opened(m, o, acquired{conn: k, err: err}, ctx.Err() != nil)
 	}()
 }
 
-func (s *session) openingIsOverdue(m *member, o *opening) {
+// markOverdue is called when the TCP connection, or after that the handshake, has taken too long.
+func (s *session) markOverdue(m *member, o *opening, accepted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if o.accepted != accepted || !slices.Contains(m.openings, o) {
+		return
+	}
 	o.overdue = true
-	if o.accepted && slices.Contains(m.openings, o) {
+	if accepted {
 		s.recordFailure(m, withAddress(m.address, errSilent))
 	}
 	s.review(m)
@@ -167,14 +168,17 @@ func (s *session) opened(m *member, o *opening, result acquired, canceled bool) 
 
 // connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
 func (s *session) connect(ctx context.Context, m *member, o *opening, timeout time.Duration) (*conn, error) {
+	slowDial := afterSilence(stallAfter, func() { s.markOverdue(m, o, false) })
 	raw, err := s.dial(ctx, m.address, timeout)
+	slowDial.Stop()
 	if err != nil {
 		return nil, withAddress(m.address, err)
 	}
 	s.mu.Lock()
 	o.accepted, o.overdue = true, false
-	o.timer.Reset(connectTimeout)
 	s.mu.Unlock()
+	slowHandshake := afterSilence(connectTimeout, func() { s.markOverdue(m, o, true) })
+	defer slowHandshake.Stop()
 	raw = &firstByteConn{Conn: raw, arrived: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -202,9 +206,15 @@ func (s *session) connect(ctx context.Context, m *member, o *opening, timeout ti
 }
 
 func (s *session) dial(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, timeout, errSilent)
-	defer cancel()
-	raw, err := s.client.dial(limited, address)
+	limited, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := afterSilence(timeout, func() { cancel(errSilent) })
+	defer timer.Stop()
+	dial := s.client.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	raw, err := dial(limited, "tcp", address)
 	if timedOut, ok := errors.AsType[net.Error](err); ok && timedOut.Timeout() {
 		return nil, errSilent
 	}
