@@ -19,14 +19,15 @@ import (
 )
 
 // updates lists the steps of `make e2e` that are about rolling updates that meet a problem. This file has the bad
-// revision, and deadnode.go the observer on a failed node.
+// revision, and deadnode.go the observer on a failed node. That comes first, because restarted members may move to
+// its node.
 var updates = []step{
 	{"install the operator", (*demo).install},
 	{"a quorum forms, and an observer gets its own node", (*demo).formBesideSpareNode},
-	{"a revision rejects writes, and is reverted", (*demo).revertBadRevision},
 	{"upgrade with an observer on a dead node", (*demo).upgradeWithDeadObserver},
 	{"scale down with an observer on a dead node", (*demo).scaleDownDeadObserver},
 	{"read everything back", (*demo).readBack},
+	{"a revision rejects writes, and is reverted", (*demo).revertBadRevision},
 }
 
 // revertBadRevision rolls out a valid setting under which the leader rejects the client's writes. The alert must notice
@@ -81,9 +82,8 @@ func (d *demo) revertBadRevision(ctx context.Context) (string, error) {
 	if _, failure := writer.state(); failure != nil {
 		return "", fmt.Errorf("a write failed after the revert: %w", failure)
 	}
-	result := fmt.Sprintf("the alert's expression became true; the first write succeeded %d ms after the revert, before any member restarted",
-		written.Sub(reverted).Milliseconds())
-	return result, d.patch(ctx, `{"spec":{"rollout":{"leaderTrial":null}}}`)
+	return fmt.Sprintf("the alert's expression became true; the first write succeeded %d ms after the revert, before any member restarted",
+		written.Sub(reverted).Milliseconds()), nil
 }
 
 // processes returns the ID of each member's running container, also in Pods that are terminating.
