@@ -85,8 +85,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		return nil
 	}
 	if p.Size > s.cfg.MaxBatchBytes {
-		s.metrics.RejectedBatches.Add(1)
-		r.reply(&wire.ProduceResponse{
+		s.rejectBatch(r, &wire.ProduceResponse{
 			Error:   record.MessageTooLarge,
 			Message: fmt.Sprintf("a batch of %d bytes, message.max.bytes is %d", p.Size, s.cfg.MaxBatchBytes), Hint: noHint,
 		})
@@ -102,8 +101,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		return nil
 	}
 	if rejected, ok := errors.AsType[*record.Rejection](err); ok {
-		s.metrics.RejectedBatches.Add(1)
-		r.reply(&wire.ProduceResponse{Error: rejected.Code, Message: rejected.Error(), Records: rejected.Records, Hint: noHint})
+		s.rejectBatch(r, &wire.ProduceResponse{Error: rejected.Code, Message: rejected.Error(), Records: rejected.Records, Hint: noHint})
 		return nil
 	}
 	event := replica.Produce{ID: r.id, Batch: batch, Timeout: maxAppendWait}
@@ -132,6 +130,18 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			}
 		})
 	})
+}
+
+// rejectBatch answers a Produce whose batch this member does not accept. Only the leader's verdict counts, because
+// members can differ in their settings during a rolling update. A client does not look for a new leader after such
+// a rejection, so any other member sends it there instead.
+func (s *server) rejectBatch(r *request, rejection *wire.ProduceResponse) {
+	if v := s.view.Load(); v.Role != raft.Leader {
+		r.reply(&wire.ProduceResponse{Error: raft.NotLeaderOrFollower, Message: wire.NotAppended, Hint: v.Hint(config.Client)})
+		return
+	}
+	s.metrics.RejectedBatches.Add(1)
+	r.reply(rejection)
 }
 
 // logLoss reports a failed Produce with acks=0, of which its producer does not learn.

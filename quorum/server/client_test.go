@@ -205,6 +205,23 @@ func TestBadBatchesAreRefused(t *testing.T) {
 	})
 }
 
+// After a revert has handed leadership back, the former leader still has the bad setting. If it kept rejecting
+// batches, its clients would never look for the new leader. Kafka also checks leadership first.
+func TestOnlyTheLeaderRejectsABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "message.max.bytes=1024")
+		leader := c.leader()
+		for name, batch := range map[string][]byte{"too large": build(t, -1, -1, -1, 1000), "cut short": build(t, -1, -1, -1, 3)[:70]} {
+			for _, m := range c.members {
+				p, _ := c.produceRaw(m, batch, -1)
+				if redirected := code(p.ErrorCode) == kerr.NotLeaderForPartition; p.ErrorCode == 0 || redirected != (m != leader) {
+					t.Errorf("%s, at the leader: %t: got %v", name, m == leader, code(p.ErrorCode))
+				}
+			}
+		}
+	})
+}
+
 func TestAcksZeroIsAppendedWithoutAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
