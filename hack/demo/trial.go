@@ -70,7 +70,7 @@ func (d *demo) revertBadRevision(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if after, err := d.processes(ctx); err != nil || !maps.Equal(before, after) {
-		return "", errors.Join(err, fmt.Errorf("a member restarted before writes succeeded: the containers were %v, and are %v", before, after))
+		return "", errors.Join(err, fmt.Errorf("a member restarted before writes succeeded: the processes were %v, and are %v", before, after))
 	}
 	after, err := d.settled(ctx, 5*time.Minute) // less than the trial, which a revert must not have
 	if err != nil {
@@ -86,19 +86,19 @@ func (d *demo) revertBadRevision(ctx context.Context) (string, error) {
 		written.Sub(reverted).Milliseconds()), nil
 }
 
-// processes returns the ID of each member's running container, also in Pods that are terminating.
-func (d *demo) processes(ctx context.Context) (map[string]string, error) {
+// processes returns the process ID of each member, also in Pods that are terminating. A Pod's status would lag.
+func (d *demo) processes(ctx context.Context) (map[string]int, error) {
 	var pods corev1.PodList
 	if err := d.kube.List(ctx, &pods, client.InNamespace(d.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: d.name}); err != nil {
 		return nil, err
 	}
-	running := map[string]string{}
+	running := map[string]int{}
 	for _, p := range pods.Items {
-		for _, c := range p.Status.ContainerStatuses {
-			if c.State.Running != nil {
-				running[p.Name] = c.ContainerID
-			}
+		pid, err := processOf(p.UID, "run")
+		if err != nil {
+			return nil, fmt.Errorf("find the process of %s: %w", p.Name, err)
 		}
+		running[p.Name] = pid
 	}
 	return running, nil
 }
