@@ -341,3 +341,32 @@ func TestTableReadsAtTheLeaderWhileItsObserverIsSlowToAccept(t *testing.T) {
 		}
 	})
 }
+
+func TestTableThatAStoppingObserverSendsToAFrozenOneReadsAtTheLeader(t *testing.T) {
+	withQuorum(t, withObserver, func(t *testing.T, q *memquorum.Quorum) {
+		frozen, first, second := &dialCounter{q: q}, q.Members[3], q.Add(1001)
+		frozen.queueTime.Store(int64(25 * time.Second))
+		writer := openTable(t, q, q.Net.Dial, "")
+		table := tableAtObserver(t, q, func(ctx context.Context, network, address string) (net.Conn, error) {
+			if address == second.Address(config.Client) {
+				return frozen.dial(ctx, network, address)
+			}
+			return q.Net.Dial(ctx, network, address)
+		})
+		second.Start()
+		time.Sleep(5 * time.Second)
+		go first.Stop()
+		for i := range 20 { // each write ends the reader's Fetch, so the observer can redirect it
+			began := time.Now()
+			write(t, writer, fmt.Sprint("k=", i))
+			awaitValue(q, table, "k", fmt.Sprint(i))
+			if took := time.Since(began); took > 4*time.Second {
+				t.Errorf("write %d arrived after %s", i, took)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if dials, _ := frozen.take(); dials != 1 {
+			t.Errorf("%d dials to the frozen observer, want 1", dials)
+		}
+	})
+}

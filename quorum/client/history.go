@@ -38,7 +38,9 @@ func verify(k *conn, c cursor, epoch int32) error {
 		Topic:      k.topic,
 		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: epoch, LeaderEpoch: c.lastEpoch}},
 	}}
-	wire.MarkStale(&req.UnknownTags)
+	if epoch >= 0 {
+		wire.MarkStale(&req.UnknownTags)
+	}
 	if err := k.request(req, 2, resp); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ const maxRedirects = 3
 type route struct {
 	replica      string // address of the member that the reader was redirected to; empty: the leader
 	replicaUntil time.Time
-	moving       bool      // the leader has named the replica, and the reader has no connection to that yet
+	moving       bool      // the reader fetches from the leader until it has a connection to the replica
 	redirects    int       // consecutive redirects
 	rejections   int       // consecutive responses NOT_LEADER_OR_FOLLOWER
 	electedAt    time.Time // when the reader noticed an election that the replica has not confirmed yet; zero: there is none
@@ -66,7 +66,9 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	}
 	r.redirects = 0
 	f, err := r.parse(p)
-	if err == nil && f.member == r.replica && r.position.offset == f.from && r.isBehind() {
+	// A replica that has more records than it sent is busy with other scans, and does not lag.
+	lags := r.position.offset == f.from && f.end <= f.from && r.isBehind()
+	if err == nil && f.member == r.replica && lags {
 		r.preferLeader()
 	}
 	return f, err
@@ -103,12 +105,10 @@ func (r *reader) atLeader(ctx context.Context) (p fetchResponse, err error) {
 
 // atReplica fetches from the replica. It needs no leader.
 func (r *reader) atReplica(ctx context.Context) (p fetchResponse, err error) {
-	known, purpose := r.requester.session.topology(), forRequest
-	if r.moving {
-		purpose = forMove
-	}
-	err = r.connect(ctx, r.replica, purpose, r.position.cluster)
+	known := r.requester.session.topology()
+	err = r.connectToReplica(ctx)
 	if errors.Is(err, errSlow) {
+		r.moving = true
 		return r.atLeader(ctx) // until the handshake is complete
 	}
 	r.moving = false
@@ -136,6 +136,17 @@ func (r *reader) atReplica(ctx context.Context) (p fetchResponse, err error) {
 		r.leaveReplica()
 	}
 	return p, err
+}
+
+// connectToReplica returns errSlow if the reader should not wait for the handshake. It waits longer if it has no connection to
+// the leader, so that the readers of a stopping observer do not all connect to the leader first.
+func (r *reader) connectToReplica(ctx context.Context) error {
+	if r.moving || (r.conn != nil && r.conn.address == r.replica && !r.conn.broken) {
+		return r.connect(ctx, r.replica, forMove, r.position.cluster)
+	}
+	limited, cancel := context.WithTimeoutCause(ctx, r.requester.session.client.timeout(), errSlow)
+	defer cancel()
+	return r.connect(limited, r.replica, forRequest, r.position.cluster)
 }
 
 var errEpochUnconfirmed = errors.New("does not know the new leader yet")

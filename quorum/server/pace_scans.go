@@ -14,6 +14,8 @@ import (
 // Readers near the end of the log take no part in this.
 const (
 	scanBurst = 100 * time.Millisecond // the work that a rested slot does without a pause
+	// maxSlotWait is well below the 2.5 s after which a Table gives up on an observer.
+	maxSlotWait = time.Second
 	// recentFor is the least time for which a record counts as near the end. A waiting table learns the end every second.
 	recentFor = 2 * time.Second
 )
@@ -47,7 +49,7 @@ func (s *server) admitRead(offset int64) (release func(), err error) {
 	case paidUntil := <-s.scans:
 		began := s.now()
 		return func() { s.releaseScan(paidUntil, began) }, nil
-	case <-time.After(maxReadWait):
+	case <-time.After(maxSlotWait):
 		return nil, errScansBusy
 	case <-s.done:
 		return nil, errEnded

@@ -65,7 +65,7 @@ func (s *slowScans) loadAll(n int, prefix func(i int) string, beside func()) {
 			for offset := int64(0); offset < end; {
 				began := time.Now()
 				_, scan := s.filteredFetch(s.m, offset, -1, wire.Filter{Prefix: prefix(i), Eager: true})
-				if took := time.Since(began); took > maxReadWait+time.Second {
+				if took := time.Since(began); took > 2*time.Second {
 					s.t.Errorf("a Fetch got its response after %v", took)
 				}
 				offset = max(offset, scan.Next)
