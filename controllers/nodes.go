@@ -99,7 +99,7 @@ func (r *MetadataQuorumReconciler) observeFreeNodes(ctx context.Context, s *scop
 		var volume corev1.PersistentVolume
 		if err := r.APIReader.Get(ctx, client.ObjectKey{Name: c.VolumeName}, &volume); err != nil {
 			s.obs.Nodes = nil
-			return nil //nolint:nilerr // without the volume, any advice could be wrong
+			return nil // without the volume, any advice could be wrong
 		}
 		c.Immovable = !slices.ContainsFunc(destinations, func(n plan.Node) bool { return mounts(byName[n.Name], &volume) })
 	}

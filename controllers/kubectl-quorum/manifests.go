@@ -29,7 +29,7 @@ import (
 func readManifests(name string, stdin io.Reader) ([]*unstructured.Unstructured, error) {
 	in := stdin
 	if name != "-" {
-		file, err := os.Open(name) //nolint:gosec // the user names the file
+		file, err := os.Open(name)
 		if err != nil {
 			return nil, err
 		}

@@ -11,7 +11,7 @@ func TestOnlyTheVolumesOfAnotherResourceAreEarlier(t *testing.T) {
 	if got := EarlierVolumes(o, own); got != "" {
 		t.Errorf("the quorum's own volumes cause the warning %q", got)
 	}
-	earlier := append(own, RetainedVolume{Name: "b", Claim: claimName("orders", "u-earlier", 2, 1)}, RetainedVolume{Name: "a", Claim: "orders-pv-0123abcd"})
+	earlier := append(own[:len(own):len(own)], RetainedVolume{Name: "b", Claim: claimName("orders", "u-earlier", 2, 1)}, RetainedVolume{Name: "a", Claim: "orders-pv-0123abcd"})
 	if got := EarlierVolumes(o, earlier); !strings.Contains(got, ": a, b. ") {
 		t.Errorf("got %q, want a warning about a and b", got)
 	}

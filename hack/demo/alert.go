@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"sigs.k8s.io/yaml"
@@ -36,7 +37,7 @@ func (d *demo) awaitAlertExpression(ctx context.Context, alert string) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	prometheus := exec.CommandContext(ctx, "prometheus", "--log.level=error", "--config.file="+config,
+	prometheus := exec.CommandContext(ctx, "prometheus", "--log.level=error", "--config.file="+config, //nolint:gosec // the demo's own files
 		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+prometheusAddress)
 	prometheus.Stderr = os.Stderr
 	if err := prometheus.Start(); err != nil {
@@ -87,12 +88,13 @@ func (d *demo) writeScrapeConfig(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	config := "global: {scrape_interval: 1s}\nscrape_configs:\n- job_name: members\n  static_configs:\n"
+	var config strings.Builder
+	config.WriteString("global: {scrape_interval: 1s}\nscrape_configs:\n- job_name: members\n  static_configs:\n")
 	for name, p := range pods {
-		config += fmt.Sprintf("  - {targets: [%q], labels: {namespace: %q, quorum: %q, pod: %q}}\n",
+		fmt.Fprintf(&config, "  - {targets: [%q], labels: {namespace: %q, quorum: %q, pod: %q}}\n",
 			net.JoinHostPort(p.Status.PodIP, "8080"), d.namespace, d.name, name)
 	}
-	return os.WriteFile(file, []byte(config), 0o600)
+	return os.WriteFile(file, []byte(config.String()), 0o600)
 }
 
 func queryPrometheus(ctx context.Context, expression string) ([]json.RawMessage, error) {

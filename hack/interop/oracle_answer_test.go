@@ -80,8 +80,10 @@ func (a answer) addBatches(path string, raw []byte) {
 
 // keysOf returns the keys from an offset on. That of a tombstone ends with an exclamation mark.
 func keysOf(b record.Batch, from int64) (keys []string) {
-	for r := range b.Records() {
+	for r, err := range b.Records() {
 		switch {
+		case err != nil:
+			return append(keys, err.Error())
 		case b.IsControl() || r.Offset < from:
 		case r.Value == nil:
 			keys = append(keys, string(r.Key)+"!")

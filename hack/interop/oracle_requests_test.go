@@ -258,7 +258,10 @@ func (p *pair) readKeys(version int16, limit int32) (keys []string) {
 	for at := int64(0); at < p.end(); {
 		r, from := send[*kmsg.FetchResponse](p.leader, version, p.fetch(at, byteLimits(1, limit))), at
 		for _, topic := range r.Topics {
-			for b := range record.All(topic.Partitions[0].RecordBatches) {
+			for b, err := range record.All(topic.Partitions[0].RecordBatches) {
+				if err != nil {
+					break // Kafka cuts the last batch at the byte limit
+				}
 				keys, at = append(keys, keysOf(b, at)...), b.NextOffset()
 			}
 		}
@@ -403,7 +406,10 @@ func (p *pair) stored(r *kmsg.ProduceResponse) (batch string) {
 	offset := r.Topics[0].Partitions[0].BaseOffset
 	p.await(fmt.Sprint("the batch at offset ", offset), func() bool {
 		for _, topic := range send[*kmsg.FetchResponse](p.leader, 12, p.fetch(offset, byteLimits(1, 1))).Topics {
-			for b := range record.All(topic.Partitions[0].RecordBatches) {
+			for b, err := range record.All(topic.Partitions[0].RecordBatches) {
+				if err != nil {
+					break // Kafka cuts the last batch at the byte limit
+				}
 				batch = fmt.Sprintf("%v, %s, largest time %d", keysOf(b, offset), b.Codec(), b.MaxTimestamp)
 			}
 		}

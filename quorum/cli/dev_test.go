@@ -81,12 +81,12 @@ func kafkaClient(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	// After a refused connection or during an election, franz-go waits 5 s by default before it tries again.
 	opts = append(opts, kgo.MetadataMinAge(50*time.Millisecond), kgo.Dialer(memnet.For(t).Dial))
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic("__cluster_metadata"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	kafka, err := kgo.NewClient(append(opts, kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic("__cluster_metadata"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(client.Close)
-	return client
+	t.Cleanup(kafka.Close)
+	return kafka
 }
 
 // appendAndRead appends keyed records with franz-go's defaults and reads everything back from the beginning.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -271,6 +272,7 @@ type unmarked struct{ net.Conn }
 
 func (c unmarked) Write(p []byte) (int, error) {
 	if offsetForLeaderEpoch := len(p) > 6 && p[4] == 0 && p[5] == 23; offsetForLeaderEpoch {
+		p = slices.Clone(p)
 		p[len(p)-2]++ // the tag's number; its empty value follows
 	}
 	return c.Conn.Write(p)

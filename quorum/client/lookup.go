@@ -294,11 +294,12 @@ func (s *session) askMember(m *member, p purpose, asked time.Time) (t topology, 
 	return t, err
 }
 
-// retryService opens another connection to a bootstrap address that has long been silent, because a Service may have chosen a
+// retryService opens another connection to the only bootstrap address if it has long been silent, because a Service may have chosen a
 // frozen member. The first member that names a leader cancels the others (see learn).
 func (s *session) retryService(m *member) {
 	n := len(m.openings)
-	if s.lastLeader != "" || n == 0 || slices.ContainsFunc(m.openings, func(o *opening) bool { return o.answered || !o.accepted }) {
+	mayHelp := s.lastLeader == "" && len(s.bootstrap) == 1 && n > 0
+	if !mayHelp || slices.ContainsFunc(m.openings, func(o *opening) bool { return o.answered || !o.accepted }) {
 		return
 	}
 	if time.Since(m.openings[n-1].began) > s.client.timeout()<<(n-1) {

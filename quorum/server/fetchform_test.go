@@ -167,7 +167,10 @@ func batchesOf(t testing.TB, raw []byte, from int64) (batches []record.Header, o
 			t.Fatal(err)
 		}
 		batches = append(batches, b.Header)
-		for r := range b.Records() {
+		for r, err := range b.Records() {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if !b.IsControl() && r.Offset >= from {
 				offsets = append(offsets, r.Offset)
 			}

@@ -9,9 +9,11 @@ import (
 type outcome struct{ text string }
 
 func (*outcome) Helper() {}
+
 func (o *outcome) Fatalf(format string, args ...any) {
 	o.text += "failed: " + fmt.Sprintf(format, args...)
 }
+
 func (o *outcome) Skipf(format string, args ...any) {
 	o.text += "skipped: " + fmt.Sprintf(format, args...)
 }
