@@ -291,6 +291,11 @@ func (d *demo) members(ctx context.Context) (map[string]*corev1.Pod, error) {
 // dialer resolves names with the cluster's DNS, as Pods do. The machine's own resolver does not know
 // them.
 func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
+	// The manual's DialTimeout, which franz-go does not apply to a custom dialer.
+	return d.dialerWith(ctx, net.Dialer{Timeout: 500 * time.Millisecond})
+}
+
+func (d *demo) dialerWith(ctx context.Context, plain net.Dialer) (dialFunc, error) {
 	if d.simulated != nil {
 		return d.simulated.dial, nil
 	}
@@ -302,8 +307,6 @@ func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
 		}
 		server = service.Spec.ClusterIP
 	}
-	// The manual's DialTimeout, which franz-go does not apply to a custom dialer.
-	plain := net.Dialer{Timeout: 500 * time.Millisecond}
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return plain.DialContext(ctx, network, net.JoinHostPort(server, "53"))
 	}}

@@ -88,7 +88,7 @@ type fleet struct {
 
 // startFleet opens all tables at once, in the background. The function stop closes them.
 func (d *demo) startFleet(ctx context.Context) (f *fleet, stop func(), err error) {
-	dial, err := d.dialer(ctx)
+	dial, err := d.dialerWith(ctx, net.Dialer{}) // our client has its own timeouts
 	if err != nil {
 		return nil, nil, err
 	}
