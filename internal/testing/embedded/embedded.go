@@ -77,6 +77,7 @@ func (c *Cluster) start(ctx context.Context, o Options) (err error) {
 		CRDDirectoryPaths: []string{o.CRDs}, ErrorIfCRDPathMissing: true,
 		UseExistingCluster:       new(false),      // whatever USE_EXISTING_CLUSTER says: the node would take over a real cluster's Pods
 		ControlPlaneStartTimeout: 3 * time.Minute, // the machine may be busy
+		ControlPlaneStopTimeout:  2 * time.Minute, // the API server waits up to a minute for open watches
 	}
 	c.Config, err = server.Start()
 	if server.Config != nil { // the programs run, even if the CRDs could not be installed
