@@ -281,6 +281,13 @@ e2e: ## Test real processes and Pods with kills, power failures, lost disks, upg
 	@hack/demo/run --updates
 	@hack/demo/upgrade
 	@hack/release/try
+	@$(MAKE) --no-print-directory tutorial
+
+.PHONY: tutorial
+tutorial: ## Run the commands of docs/tutorial.md on a new cluster, and compare their output; RECORD=1 rewrites the output (root)
+	@hack/localkube/down
+	go test -tags=e2e -c -o dist/tutorial/test ./hack/tutorial
+	hack/tutorial/shell env -C hack/tutorial ../../dist/tutorial/test -test.v -test.run '^TestTutorial$$' $(if $(RECORD),-record)
 
 .PHONY: e2e-rot
 e2e-rot: ## Flip 200 bits in the files of real processes under load; each member must repair itself

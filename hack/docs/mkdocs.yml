@@ -33,6 +33,7 @@ markdown_extensions:
 
 nav:
 - Overview: index.md
+- Tutorial: tutorial.md
 - Evaluate: [concepts.md, guarantees.md, kafka-compatibility.md, benchmarks.md, testing.md]
 - Deploy: [install.md, production.md, security.md, external.md, platforms.md, standalone.md]
 - Use: [recipes.md, clients.md, table.md, client-errors.md, go.md]
