@@ -13,7 +13,7 @@ import (
 // A reader starts at the leader, and follows its redirect to a replica: an observer, or a voter in its rack. It stays there through
 // elections, and returns to the leader when the replica fails or lags.
 //
-// A reader stays for a random time between these durations and twice as long, so that a fleet does not move all at once.
+// A reader stays for at least half of these durations. The rest is random, so that a fleet does not move all at once.
 const (
 	stayOnReplica = 5 * time.Minute // then the leader may choose a better replica
 	stayOnLeader  = 30 * time.Second
@@ -32,7 +32,7 @@ type route struct {
 }
 
 // preferLeader makes the reader fetch from the leader for a while.
-func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(jitter(2 * stayOnLeader)))) }
+func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(jitter(stayOnLeader)))) }
 
 func (r *reader) prefersLeader() bool {
 	until := r.leaderUntil.Load()
@@ -218,7 +218,7 @@ func (r *reader) redirect(ctx context.Context, node int32) (err error) {
 		return fmt.Errorf("the address of node %d is not known", node)
 	}
 	if t.members[node] != t.leader {
-		r.replica, r.replicaUntil = t.members[node], time.Now().Add(jitter(2*stayOnReplica))
+		r.replica, r.replicaUntil = t.members[node], time.Now().Add(jitter(stayOnReplica))
 		r.moving = r.conn.address == t.leader
 	}
 	return nil

@@ -62,7 +62,7 @@ var conditionBugs = []planted{
 	},
 	{
 		name: "a new leader's floor leaves out uncommitted records", within: 300, finds: []string{"ConditionHolds"}, arrange: withUpdaters,
-		edits: []edit{importRaft("state/groups.go"), {"state/groups.go", "	if len(n.dataEnds) == 0 {", "	if len(n.dataEnds) == 0 || BUG {"}},
+		edits: []edit{importRaft("state/groups.go"), {"state/groups.go", "	if len(n.data) == 0 {", "	if len(n.data) == 0 || BUG {"}},
 	},
 	{
 		name: "a new leader's floor includes control records", within: 100, finds: []string{"RejectedForCause"}, arrange: idleUpdaters,
