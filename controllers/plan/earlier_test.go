@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,7 +12,7 @@ func TestOnlyTheVolumesOfAnotherResourceAreEarlier(t *testing.T) {
 	if got := EarlierVolumes(o, own); got != "" {
 		t.Errorf("the quorum's own volumes cause the warning %q", got)
 	}
-	earlier := append(own[:len(own):len(own)], RetainedVolume{Name: "b", Claim: claimName("orders", "u-earlier", 2, 1)}, RetainedVolume{Name: "a", Claim: "orders-pv-0123abcd"})
+	earlier := slices.Concat(own, []RetainedVolume{{Name: "b", Claim: claimName("orders", "u-earlier", 2, 1)}, {Name: "a", Claim: "orders-pv-0123abcd"}})
 	if got := EarlierVolumes(o, earlier); !strings.Contains(got, ": a, b. ") {
 		t.Errorf("got %q, want a warning about a and b", got)
 	}
