@@ -253,7 +253,7 @@ type fleetProcess struct {
 }
 
 func startFleetProcess(ctx context.Context, c *cluster, program, library string, readers int) (*fleetProcess, error) {
-	cmd := exec.CommandContext(ctx, program, "-library", library, "-readers", strconv.Itoa(readers), //nolint:gosec // the benchmark's own program
+	cmd := exec.CommandContext(ctx, program, "-library", library, "-readers", strconv.Itoa(readers),
 		"-bootstrap", strings.Join(c.clientAddresses(c.members[0]), ","), "-properties", filepath.Join(accessDir(c), "user-fleet", "admin.properties"))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
