@@ -236,6 +236,7 @@ func (s *Handlers) exposeOwn(e *promtext.Writer, v *published.View) {
 	e.Counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, "+
 		"and a former leader counts itself.", m.Rollbacks.Load())
 	m.Requests.expose(e, "quorum_requests_total", "Requests received, by listener and kind.", "listener")
+	m.ClientErrors.add("NOT_LEADER_OR_FOLLOWER", wire.Produce, 0) // so that the metric exists before the first error
 	m.ClientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
 	m.Fsync.expose(e, "quorum_fsync_seconds", "One fsync of the log.")
 	m.Append.expose(e, "quorum_append_seconds", "A client's append, from its arrival to its response.")
@@ -269,13 +270,15 @@ type requestKind struct {
 	key   int16
 }
 
-func (c *RequestCounts) Count(label string, key int16) {
+func (c *RequestCounts) Count(label string, key int16) { c.add(label, key, 1) }
+
+func (c *RequestCounts) add(label string, key int16, n uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.n == nil {
 		c.n = map[requestKind]uint64{}
 	}
-	c.n[requestKind{label, key}]++
+	c.n[requestKind{label: label, key: key}] += n
 }
 
 func (c *RequestCounts) expose(e *promtext.Writer, name, help, label string) {
