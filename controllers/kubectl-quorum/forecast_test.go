@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -163,6 +164,22 @@ func TestExplainFileAndRestart(t *testing.T) {
 			t.Errorf("%v have restarted, want both members", got)
 		}
 	})
+}
+
+func TestRestartIsDueAtOnceBesideANewPod(t *testing.T) {
+	c := &cluster{Client: quorumtest.Start(t).Client, out: io.Discard}
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders"}}
+	if err := c.Create(t.Context(), mq); err != nil {
+		t.Fatal(err)
+	}
+	created := metav1.NewTime(time.Now().Truncate(time.Second).Add(time.Second))
+	c.members = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: created}}}
+	if err := c.restart(t.Context(), mq); err != nil {
+		t.Fatal(err)
+	}
+	if at := mq.Spec.Rollout.RestartedAt; !created.Before(at) || at.After(time.Now()) {
+		t.Errorf("restartedAt is %v, want a time after the Pod's creation at %v, and not in the future", at, created)
+	}
 }
 
 func TestDryApplyRemovesOnlyTheDeployersFields(t *testing.T) {

@@ -48,14 +48,22 @@ func (c *cluster) restart(ctx context.Context, mq *v1alpha1.MetadataQuorum) erro
 	case *spec.Hibernated:
 		return fmt.Errorf("%s is hibernated, so it has no members to restart", mq.Name)
 	}
-	at, err := c.serverTime(ctx, mq)
+	now, err := c.serverTime(ctx, mq)
 	if err != nil {
 		return err
 	}
+	at := now
 	for i := range c.members { // only Pods that are older are restarted, and times have whole seconds
 		if created := c.members[i].CreationTimestamp; !created.Time.Before(at) {
 			at = created.Add(time.Second)
 		}
+	}
+	// A time in the future would only schedule the restart. The quorum would stay Ready until then, and a script that waits
+	// for Ready would go on too early.
+	select {
+	case <-time.After(at.Sub(now)):
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 	if err := c.setRestartedAt(ctx, mq, at); err != nil {
 		return err
