@@ -2,6 +2,8 @@ package controllers
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -16,13 +18,12 @@ var leaderlessReasons = []string{
 	v1alpha1.ReasonNoLeader, v1alpha1.ReasonLeaderUnreachable, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting,
 }
 
-// checkedWithLeader are the stalls that the planner does not check for while it waits for a leader.
-var checkedWithLeader = []string{
-	v1alpha1.ReasonInvalidTemplate, v1alpha1.ReasonInvalidConfig, v1alpha1.ReasonDataLimitReached, v1alpha1.ReasonReplacedTwice,
-	v1alpha1.ReasonVoterReplaced, v1alpha1.ReasonJoinerNotReady, v1alpha1.ReasonMembersTooOld, v1alpha1.ReasonVolumeNotGrown,
-	v1alpha1.ReasonVolumeNotModified, v1alpha1.ReasonExternalPending, v1alpha1.ReasonNotRestored, v1alpha1.ReasonNodeCordoned,
-	v1alpha1.ReasonLeadershipUnstable, v1alpha1.ReasonSettling, v1alpha1.ReasonMemberNotCaughtUp, v1alpha1.ReasonDisruptionBudget,
-	v1alpha1.ReasonInvalidSecret, v1alpha1.ReasonImageTooOld, v1alpha1.ReasonCertificateExpired, v1alpha1.ReasonMoving,
+// checkedWithoutLeader are the stalls that the planner also checks for while it waits for a leader. They explain why there is
+// none, so their advice must not outlast their cause. Every other stall lasts through an election.
+var checkedWithoutLeader = []string{
+	v1alpha1.ReasonIdentityConflict, v1alpha1.ReasonClaimsMissing, v1alpha1.ReasonAdoptionUnfinished, v1alpha1.ReasonClaimOutdated,
+	v1alpha1.ReasonFormatFailed, v1alpha1.ReasonRestoreFailed, v1alpha1.ReasonRestoreExpired, v1alpha1.ReasonRecovering,
+	v1alpha1.ReasonMajorityLost, v1alpha1.ReasonMemberNotReady, v1alpha1.ReasonDiskFull,
 }
 
 // keepStall returns the stall in the previous status instead of an outcome that says nothing about its cause. members is
@@ -33,12 +34,15 @@ func keepStall(mq *v1alpha1.MetadataQuorum, members []v1alpha1.MemberStatus, out
 		return out
 	}
 	retrying := slices.ContainsFunc(members, func(m v1alpha1.MemberStatus) bool {
+		if m.NodeID >= v1alpha1.FirstObserverID && !strings.Contains(last.Message, strconv.Itoa(int(m.NodeID))) {
+			return false // an observer may be down for long without being the cause
+		}
 		joinerFailed := last.Reason == v1alpha1.ReasonJoinerNotReady && m.Role != v1alpha1.RoleVoter && m.Reason != ""
 		return m.Reason == last.Reason || joinerFailed
 	})
 	interrupted := out.reason == v1alpha1.ReasonActionFailed || out.reason == v1alpha1.ReasonViewStale
 	leaderless := slices.Contains(leaderlessReasons, out.reason)
-	unchecked := leaderless && slices.Contains(checkedWithLeader, last.Reason)
+	unchecked := leaderless && !slices.Contains(checkedWithoutLeader, last.Reason)
 	if !retrying && !interrupted && !unchecked {
 		return out
 	}

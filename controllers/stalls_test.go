@@ -162,9 +162,11 @@ func TestEveryStallLastsUntilItsCauseIsKnownToBeGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	reasons := regexp.MustCompile(`\bReason\w+ = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
-	if len(reasons) < len(checkedWithLeader) {
+	if len(reasons) < 50 {
 		t.Fatalf("found only %d reasons", len(reasons))
 	}
+	explainNoLeader := strings.Fields(`IdentityConflict ClaimsMissing AdoptionUnfinished ClaimOutdated FormatFailed RestoreFailed
+		RestoreExpired Recovering MajorityLost MemberNotReady DiskFull`)
 	for _, match := range reasons {
 		reason := match[1]
 		stalled := statusOf(trouble(noTrouble), plan.Step{Reason: reason, Message: "act", Stalled: true}, nil)
@@ -174,7 +176,7 @@ func TestEveryStallLastsUntilItsCauseIsKnownToBeGone(t *testing.T) {
 			}
 		}
 		election := reconciled(stalled, func(_ *scope, responses []*status.Member) { leaderGone(responses) })
-		if kept := stallOf(election) == reason; kept != slices.Contains(checkedWithLeader, reason) {
+		if kept := stallOf(election) == reason; kept == slices.Contains(explainNoLeader, reason) {
 			t.Errorf("%s becomes %q during an election", reason, stallOf(election))
 		}
 		if ready := meta.FindStatusCondition(election.Conditions, v1alpha1.ConditionReady); ready.Reason != v1alpha1.ReasonNoLeader {
@@ -182,6 +184,17 @@ func TestEveryStallLastsUntilItsCauseIsKnownToBeGone(t *testing.T) {
 		}
 		if got := stallOf(reconciled(election, noTrouble)); got != "" {
 			t.Errorf("%s remains as %s in a healthy quorum", reason, got)
+		}
+	}
+}
+
+func TestALostObserverKeepsOnlyItsOwnStall(t *testing.T) {
+	members := []v1alpha1.MemberStatus{{NodeID: 2, Role: v1alpha1.RoleVoter}, {NodeID: 1001, Reason: v1alpha1.ReasonMemberNotReady}}
+	for message, want := range map[string]bool{"Pod q-2 is not ready": false, "Pod q-1001 is not ready": true} {
+		stall := plan.Step{Reason: v1alpha1.ReasonMemberNotReady, Message: message, Stalled: true}
+		mq := after(statusOf(trouble(noTrouble), stall, nil), noTrouble).mq
+		if got := keepStall(mq, members, outcome{reason: v1alpha1.ReasonLeaderTrial}); got.stalled != want {
+			t.Errorf("after %q the outcome is %+v, want a stall: %t", message, got, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
@@ -34,7 +35,7 @@ func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *sc
 func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, excluded func(*corev1.Node) bool) plan.PinnedNode {
 	var volume corev1.PersistentVolume
 	if err := r.APIReader.Get(ctx, client.ObjectKey{Name: name}, &volume); err != nil {
-		return plan.PinnedNode{}
+		return unreadable(err)
 	}
 	if volume.Spec.NodeAffinity == nil || volume.Spec.NodeAffinity.Required == nil || len(volume.Spec.NodeAffinity.Required.NodeSelectorTerms) != 1 {
 		return plan.PinnedNode{}
@@ -60,7 +61,7 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, ex
 	}
 	var nodes corev1.NodeList
 	if err := r.APIReader.List(ctx, &nodes, client.MatchingLabelsSelector{Selector: selector}); err != nil {
-		return plan.PinnedNode{}
+		return unreadable(err)
 	}
 	switch len(nodes.Items) {
 	case 0:
@@ -78,6 +79,11 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, ex
 		return plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady, Excluded: excluded(node)}
 	}
 	return plan.PinnedNode{}
+}
+
+// unreadable is the result of a failed read. Without the permission to read, the operator goes on as if no volume were pinned.
+func unreadable(err error) plan.PinnedNode {
+	return plan.PinnedNode{Unknown: !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err)}
 }
 
 // namesNode reports whether e selects one node. Drivers for local disks use their own keys, such as

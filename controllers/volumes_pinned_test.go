@@ -1,12 +1,15 @@
 package controllers
 
 import (
+	"context"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
@@ -38,6 +41,22 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	} {
 		if got := r.pinnedTo(t.Context(), name, excludesNone); got != want {
 			t.Errorf("volume %s is pinned to %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestOnlyAReadThatMaySucceedLaterLeavesTheNodeUnknown(t *testing.T) {
+	for failure, unknown := range map[error]bool{
+		apierrors.NewTooManyRequests("busy", 1):                                true,
+		context.DeadlineExceeded:                                               true,
+		apierrors.NewForbidden(corev1.Resource("persistentvolumes"), "v", nil): false,
+	} {
+		fail := func(context.Context, client.WithWatch, client.ObjectKey, client.Object, ...client.GetOption) error {
+			return failure
+		}
+		r := &MetadataQuorumReconciler{APIReader: fake.NewClientBuilder().WithInterceptorFuncs(interceptor.Funcs{Get: fail}).Build()}
+		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{Unknown: unknown}) {
+			t.Errorf("after %v the volume is pinned to %+v, want Unknown: %t", failure, got, unknown)
 		}
 	}
 }

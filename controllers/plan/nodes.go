@@ -32,6 +32,16 @@ func (o Observation) heldInPlace(m member) bool {
 	})
 }
 
+// awaitPinnedNodes holds up a rollout while the operator cannot tell whether a running, outdated member is stranded.
+func awaitPinnedNodes(o Observation) (Step, bool) {
+	for _, m := range members(o) {
+		if m.pod.keepsRunning() && o.outdated(m.pod) && m.claim != nil && m.claim.PinnedTo.Unknown {
+			return wait(v1alpha1.ReasonApplying, "cannot read the PV of PVC %s or its Node; retrying", m.claim.Name)
+		}
+	}
+	return Step{}, false
+}
+
 // strandedMember reports an outdated member that the rollout has skipped because it is stranded.
 func strandedMember(o Observation) (Step, bool) {
 	for _, m := range members(o) {
@@ -50,7 +60,12 @@ func reportUnplaced(o Observation, s Step) Step {
 		return s
 	}
 	all := members(o)
-	i := slices.IndexFunc(all, func(m member) bool { return m.pod.stays() && !m.pod.Ready })
+	unready := func(m member) bool { return m.pod.stays() && !m.pod.Ready }
+	// The step waits for an observer that is down anyway only if all other members are ready.
+	i := slices.IndexFunc(all, func(m member) bool { return unready(m) && (!m.observer || !o.downAnyway(m)) })
+	if i < 0 {
+		i = slices.IndexFunc(all, unready)
+	}
 	if i < 0 || !all[i].pod.unplaced() || !all[i].stranded() {
 		return s
 	}

@@ -49,6 +49,19 @@ func TestStrandedMembers(t *testing.T) {
 		"an observer whose PVC is being deleted is not forgotten": {
 			o: quiet(upgrade(0, 1, 2, 1000), excluded(1001), deletingClaim(1001)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
+		"no member is stopped while its node cannot be read": {
+			o: quiet(upgrade(1000), claims(func(c *Claim) { c.PinnedTo.Unknown = true }, 2)), reason: v1alpha1.ReasonApplying,
+		},
+		"a drained observer does not hide a bad image": {
+			o:      quiet(upgrade(1000, 1001), cordoned(1000), unscheduled(1000), waiting("ImagePullBackOff", 1001)),
+			reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+		},
+		"a drained voter keeps a new placement from the next voter": {
+			o: quiet(upgrade(2, 1000, 1001), cordoned(2), unscheduled(2), noPod(0), func(o *Observation) {
+				o.Revisions = []OldRevision{{Name: oldRevision, UID: "u-old", Config: "u-config"}}
+			}),
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: oldRevision}},
+		},
 		"a drained voter may only wait for a reboot": {o: quiet(cordoned(2), unscheduled(2)), reason: v1alpha1.ReasonNodeCordoned},
 		"a voter that the spec keeps off its node waits in vain": {
 			o: quiet(excluded(2), unscheduled(2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true,

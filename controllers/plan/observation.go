@@ -194,7 +194,7 @@ type Claim struct {
 	Recovery   *Recovery // set only on the PVC whose log a recovery keeps
 	// VolumeLost is true if the PVC's phase is Lost.
 	VolumeLost bool
-	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or it is unknown
+	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or the operator may not read it
 	Immovable  bool       // none of the Destinations can mount the volume; checked only if there are any
 	Owned      bool       // has an owner reference to this custom resource
 	Deleting   bool
@@ -208,6 +208,7 @@ type PinnedNode struct {
 	Cordoned bool
 	NotReady bool // its condition Ready is False or Unknown
 	Excluded bool // the wanted revision does not allow the member on this node
+	Unknown  bool // a read of the PV or the Node has failed, and a retry may succeed
 }
 
 // ParkReason is why a PVC is parked, that is, retained but no longer used.

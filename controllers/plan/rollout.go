@@ -64,6 +64,9 @@ func rollout(o Observation) (Step, bool) {
 	if !replaceable(o) {
 		return wait(v1alpha1.ReasonApplying, "storing revision %s", o.Revision.Name)
 	}
+	if s, waits := awaitPinnedNodes(o); waits {
+		return s, true
+	}
 	followers = withoutWayBack(o, followers, leader)
 	switch {
 	case canaryDue(o, observers):

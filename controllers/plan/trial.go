@@ -75,7 +75,7 @@ func heldVoter(o Observation) *member {
 	if o.Want.LeaderTrial <= 0 {
 		return nil
 	}
-	old := oldVoters(o)
+	old := slices.DeleteFunc(oldVoters(o), member.claimDeleting) // such a voter is about to be replaced, so it is no way back
 	if len(old) != 1 || len(voterSet(o)) == 1 || reverting(o) {
 		return nil
 	}

@@ -54,7 +54,8 @@ func TestLeaderTrial(t *testing.T) {
 		"and is not taken for a revert, which would hand off early": {
 			o: onTrial(stable(""), notStarted, upgrade(1000, 2), leader(1)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
-		"other old voters are not held": {o: onTrial(upgrade(1000, 2)), reason: v1alpha1.ReasonReplacing, actions: evict(1)},
+		"other old voters are not held":                    {o: onTrial(upgrade(1000, 2)), reason: v1alpha1.ReasonReplacing, actions: evict(1)},
+		"unless the PVC of the other one is being deleted": {o: onTrial(upgrade(1000, 2), deletingClaim(0)), reason: v1alpha1.ReasonLeaderTrial},
 		"a voter that is long behind is not held": {
 			o: onTrial(lagging(time.Minute, 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
 		},

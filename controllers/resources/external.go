@@ -87,6 +87,9 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 	if e.NodeID != AnyMember {
 		s.Spec.Selector[v1alpha1.LabelNodeID] = strconv.Itoa(int(e.NodeID))
 		s.Spec.PublishNotReadyAddresses = true
+	} else {
+		// Some admission policies forbid two Services with the same selector. The members of every release have this label.
+		s.Spec.Selector["app.kubernetes.io/part-of"] = "kraft-operator"
 	}
 	switch spec.Type {
 	case v1alpha1.ExternalLoadBalancer:

@@ -3,6 +3,7 @@ package resources
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,11 +16,13 @@ import (
 // AKS Automatic rejects a Service whose selector equals another's.
 func TestTheServicesSelectAllMembersWithDifferentSelectors(t *testing.T) {
 	mq := orders("{}")
-	first, second := bootstrap(mq).Spec.Selector, peers(mq).Spec.Selector
-	if maps.Equal(first, second) {
-		t.Errorf("both Services have the selector %v", first)
-	}
-	for _, selector := range []labels.Set{first, second} {
+	mq.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalClusterIP}
+	external := ExternalEndpoint{Quorum: mq, NodeID: AnyMember}.Service()
+	selectors := []labels.Set{bootstrap(mq).Spec.Selector, peers(mq).Spec.Selector, external.Spec.Selector}
+	for i, selector := range selectors {
+		if slices.ContainsFunc(selectors[:i], func(other labels.Set) bool { return maps.Equal(selector, other) }) {
+			t.Errorf("two Services have the selector %v", selector)
+		}
 		if s := selector.AsSelector(); !s.Matches(labels.Set(memberLabels(mq, 1000))) || s.Matches(labels.Set(formatLabels(mq, 0))) {
 			t.Errorf("%v must select members, and no format Pods", selector)
 		}
