@@ -94,7 +94,7 @@ func TestApplyRefusesWithNothingWritten(t *testing.T) {
 			{directory(t, ".gitkeep=", "d/.env=") + " --prefix f/ --prune --include .*", "it has no files"},
 			{one + "/none --prefix f/", "no such file"},
 			{directory(t, ".git/HEAD=x") + " --prefix f/ --prune", "it has no files"},
-			{directory(t, "a=2", "b="+strings.Repeat("x", 200_000)) + " --prefix f/", "do not fit into one transaction"},
+			{directory(t, "a=2", "b="+strings.Repeat("x", 200_000)) + " --prefix f/", "message.max.bytes is 100000. Apply the files in parts"},
 			{directory(t, "a="+strings.Repeat("x", 9<<20)) + " --prefix f/ --dry-run", "do not fit into one transaction"},
 		} {
 			var out strings.Builder

@@ -80,7 +80,7 @@ func (o Options) Apply(ctx context.Context, table *client.Table, tree keyfiles.T
 		return o.write(tx, changes)
 	})
 	if rejected, ok := errors.AsType[*client.Error](err); ok && rejected.Code == record.MessageTooLarge {
-		return nil, errOneBatch
+		return nil, errOneBatch(rejected.Message)
 	}
 	if err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (o Options) write(tx *client.Tx, changes map[string][]byte) error {
 	}
 	switch {
 	case size > client.MaxRecordBytes:
-		return errOneBatch
+		return errOneBatch(fmt.Sprintf("they have %d bytes, and the limit is %d MiB", size, client.MaxRecordBytes>>20))
 	case o.DryRun, len(changes) == 0:
 		return nil
 	}

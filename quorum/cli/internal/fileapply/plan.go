@@ -31,8 +31,11 @@ type Result struct {
 	tooLarge error    // why sync refuses the prefix after the changes
 }
 
-var errOneBatch = fmt.Errorf("the changes do not fit into one transaction of %d MiB (or message.max.bytes), so nothing was written: "+
-	"apply the files in parts, with --exclude; sync takes at most %d MiB below one prefix", client.MaxRecordBytes>>20, keyfiles.MaxBytes>>20)
+// errOneBatch refuses changes that are too large. The reason has the size and the limit.
+func errOneBatch(reason string) error {
+	return fmt.Errorf("the changes do not fit into one transaction, so nothing was written: %s. "+
+		"Apply the files in parts, with --exclude; sync takes at most %d MiB below one prefix", reason, keyfiles.MaxBytes>>20)
+}
 
 // plan compares a tree with the entries below the prefix. It returns the value of each key that must change; nil deletes it.
 func (o Options) plan(tree keyfiles.Tree, entries iter.Seq[client.Entry]) (*Result, map[string][]byte) {
