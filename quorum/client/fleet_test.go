@@ -168,6 +168,54 @@ func TestTablesOfOneClientShareOneSearch(t *testing.T) {
 	})
 }
 
+// openTables returns tables of one Client.
+func openTables(t *testing.T, q *memquorum.Quorum, dial client.DialFunc, n int) (tables []*client.Table) {
+	t.Helper()
+	c := &client.Client{Dial: dial, Bootstrap: q.Addresses(config.Client)}
+	for range n {
+		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(table.Close)
+		tables = append(tables, table)
+	}
+	return tables
+}
+
+func TestClosingATableCostsTheOthersNoConnection(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		link := &dialCounter{q: q}
+		tables := openTables(t, q, link.dial, 2)
+		write(t, tables[0], "k=1")
+		time.Sleep(100 * time.Millisecond)
+		link.take()
+		tables[1].Close()
+		write(t, tables[0], "k=2")
+		if dials, to := link.take(); dials > 0 {
+			t.Errorf("the next write caused the dials %v", to)
+		}
+	})
+}
+
+func TestSecondTableOfAClientFailsAtOnceIfAllAddressesRefuse(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		c := &client.Client{Dial: q.Net.Dial, Bootstrap: q.Addresses(config.Client)}
+		first, err := c.OpenTable(t.Context(), nil, client.TableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer first.Close()
+		q.Leader().Kill()
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := c.OpenTable(ctx, nil, client.TableOptions{}); err == nil || ctx.Err() != nil {
+			t.Errorf("got %v, want an error before the timeout", err)
+		}
+	})
+}
+
 func TestTableOfAChangedClientUsesTheNewSettings(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		c := &client.Client{Bootstrap: q.Addresses(config.Client)}
@@ -298,22 +346,26 @@ func TestTableAtAnOlderObserverAsksTheNewLeader(t *testing.T) {
 }
 
 func TestTableLeavesAnObserverThatMissesTheElection(t *testing.T) {
-	withQuorum(t, withObserver, func(t *testing.T, q *memquorum.Quorum) {
-		writer := openTable(t, q, q.Net.Dial, "")
-		write(t, writer, "k=0")
-		table := tableAtObserver(t, q, q.Net.Dial)
-		for _, voter := range q.Members[:3] {
-			q.Net.Cut(voter.IP, q.Members[3].IP, false)
-		}
-		q.Leader().Stop()
-		write(t, writer, "k=1")
-		began := time.Now()
-		mustSync(t, table)
-		wantContent(t, table, "", "k=1")
-		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("Sync took %s", took)
-		}
-	})
+	for _, idle := range []time.Duration{0, 1100 * time.Millisecond} { // with and without a Fetch in flight
+		withQuorum(t, withObserver, func(t *testing.T, q *memquorum.Quorum) {
+			time.Sleep(6 * time.Second) // until the leader redirects readers
+			tables := openTables(t, q, q.Net.Dial, 2)
+			writer, table := tables[0], tables[1]
+			time.Sleep(15 * time.Second)
+			for _, voter := range q.Members[:3] {
+				q.Net.Cut(voter.IP, q.Members[3].IP, false)
+			}
+			q.Leader().Stop()
+			write(t, writer, "k=1")
+			time.Sleep(idle)
+			began := time.Now()
+			mustSync(t, table)
+			wantContent(t, table, "", "k=1")
+			if took := time.Since(began); took > 2*time.Second {
+				t.Errorf("Sync took %s, %s after the write", took, idle)
+			}
+		})
+	}
 }
 
 func TestTableReadsAtTheLeaderWhileItsObserverIsSlowToAccept(t *testing.T) {

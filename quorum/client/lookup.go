@@ -347,6 +347,12 @@ func lookupError(asked []*member) error {
 	return cmp.Or(append(failures, errors.New("there is no bootstrap server"))...)
 }
 
+// mayFindLeader reports whether a lookup has failed although a member responded to it, so that waiting may help.
+func (s *session) mayFindLeader(err error) bool {
+	_, rejected := errors.AsType[*Error](err)
+	return s.currentTrouble().served && (rejected || errors.Is(err, errKnowsNoLeader))
+}
+
 var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)
 
 // withPeersService adds the operator's Service NAME-peers for each address of a Service NAME-bootstrap. Members without a

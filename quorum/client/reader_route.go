@@ -90,6 +90,10 @@ func (r *reader) atLeader(ctx context.Context) (p fetchResponse, err error) {
 	if err == nil {
 		return p, nil
 	}
+	if errors.Is(context.Cause(ctx), context.Canceled) {
+		r.close() // the leader has not failed, so the session's other users keep it and their connections
+		return p, err
+	}
 	// One such error only asks a reader that is back from a redirect to refresh its metadata. If it is repeated, the leader may be
 	// at its limit of readers, so let it name another member.
 	if hasCode(err, raft.NotLeaderOrFollower) {
@@ -168,6 +172,9 @@ func (r *reader) awaitElection(ctx context.Context, err error) {
 	switch {
 	case r.electedAt.IsZero():
 		r.electedAt = time.Now()
+	case r.isBehind() && time.Since(r.electedAt) > fetchWait: // a caller is waiting for records that the replica lacks
+		r.preferLeader()
+		r.leaveReplica()
 	case time.Since(r.electedAt) > r.requester.session.client.timeout():
 		r.leaveReplica()
 	case !hasCode(err, raft.FencedLeaderEpoch):

@@ -117,7 +117,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	m := t.requester.monitor
 	m.addReading(1)
 	defer m.addReading(-1)
-	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !t.requester.session.currentTrouble().served {
+	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !t.requester.session.mayFindLeader(err) {
 		t.requester.close()
 		return nil, fmt.Errorf("load the table: %w", err)
 	}

@@ -265,7 +265,7 @@ func TestFilteredLoadOutlastsTheIdleTimeout(t *testing.T) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		for range 3 { // they use up the burst of the pace, so that each response covers only a megabyte
+		for range 5 { // they use up the burst of the pace, so that each response covers only a megabyte
 			go func() {
 				for i := 0; ctx.Err() == nil; i++ {
 					c := &client.Client{Dial: q.Net.Dial}

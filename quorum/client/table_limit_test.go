@@ -63,6 +63,23 @@ func TestOnlyTheEndOfTheLogCountsForMaxBytes(t *testing.T) {
 	})
 }
 
+func TestUpdateDoesNotOverwriteAnOmittedValue(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		writer := openTable(t, q, q.Net.Dial, "")
+		write(t, writer, "count=41")
+		table, err := openLimited(t, q, client.TableOptions{KeepValue: func(string) bool { return false }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = table.Update(t.Context(), "count", func([]byte, bool) ([]byte, error) { return []byte("1"), nil })
+		if err == nil || !strings.Contains(err.Error(), "KeepValue") {
+			t.Errorf("got %v, want an error that names KeepValue", err)
+		}
+		mustSync(t, writer)
+		wantContent(t, writer, "", "count=41")
+	})
+}
+
 func TestMaxBytesAlsoLimitsTheKeys(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		var changes []string

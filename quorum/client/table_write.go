@@ -32,10 +32,14 @@ func (t *Table) Delete(ctx context.Context, key string) (int64, error) {
 }
 
 // Update atomically replaces a key's value by the result of f, and returns the record's offset. It is a Txn on one key: f may
-// be called several times, and must not modify old. If f returns an error, nothing is written.
+// be called several times, and must not modify old. If f returns an error, nothing is written. Update fails for an entry
+// whose value is Omitted.
 func (t *Table) Update(ctx context.Context, key string, f func(old []byte, found bool) ([]byte, error)) (int64, error) {
 	return t.Txn(ctx, func(tx *Tx) error {
 		old, found := tx.Get(key)
+		if old.Omitted != nil {
+			return fmt.Errorf("the table has omitted the value of %q, so it cannot update it: see TableOptions.KeepValue and MaxBytes", key)
+		}
 		value, err := f(old.Value, found)
 		tx.Put(key, value)
 		return err
@@ -187,6 +191,7 @@ type Tx struct {
 }
 
 // Get returns the entry of a key. It sees the transaction's own writes, whose offset is -1.
+// With TableOptions.KeepValue or MaxBytes, check Entry.Omitted before you use the value.
 func (tx *Tx) Get(key string) (Entry, bool) {
 	tx.checkKey(key)
 	if i, ok := tx.written[key]; ok {

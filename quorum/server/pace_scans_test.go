@@ -104,6 +104,7 @@ func TestScansArePacedAndDelayNoReaderAtTheEnd(t *testing.T) {
 }
 
 func TestScansOfAnIdleMemberDoNotPause(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // more CPUs would hide a pause
 	synctest.Test(t, func(t *testing.T) {
 		s := newSlowScans(t)
 		began := time.Now()
