@@ -47,7 +47,9 @@ func TestAFleetCostsNoElection(t *testing.T) {
 		{name: "rolling update", observers: 2, event: (*fleet).roll, want: fleetCost{elections: 1, dialsEach: 10, pause: some}},
 		// The writer loses all its connections too, so it may be the last of the fleet to get a new one.
 		{name: "power fails", observers: 2, event: (*fleet).failPower, want: fleetCost{elections: 0, dialsEach: 5 * 10, pause: 30 * time.Second}},
-		{name: "CA is rotated", passwords: true, event: (*fleet).RotateCA, want: fleetCost{pause: some}},
+		{name: "CA is rotated", passwords: true, event: (*fleet).rotateCA, want: fleetCost{pause: some}},
+		// The members close all connections with a certificate of the old CA, also the writer's.
+		{name: "CA of the clients' certificates is rotated", event: (*fleet).rotateCA, want: fleetCost{dialsEach: 10, pause: 20 * time.Second}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -70,24 +72,23 @@ type fleetCost struct {
 // fleet is a quorum with TLS and little CPU, a writer, and tables that each have their own Client and host.
 type fleet struct {
 	*memquorum.Quorum
-	t        *testing.T
-	ctx      context.Context
-	running  sync.WaitGroup
-	security *client.Security
-	writer   *client.Table
-	hosts    []netip.Addr
-	tables   [fleetSize]atomic.Pointer[client.Table]
-	longest  atomic.Int64 // the longest write since the last check
-	since    int32        // the epoch from which check counts elections
+	t         *testing.T
+	ctx       context.Context
+	running   sync.WaitGroup
+	passwords bool
+	security  atomic.Pointer[client.Security]
+	writer    *client.Table
+	hosts     []netip.Addr
+	tables    [fleetSize]atomic.Pointer[client.Table]
+	longest   atomic.Int64 // the longest write since the last check
+	since     int32        // the epoch from which check counts elections
 }
 
 func newFleet(t *testing.T, observers int, passwords bool) *fleet {
 	q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: observers, TLS: true})
 	ctx, cancel := context.WithCancel(t.Context())
-	f := &fleet{Quorum: q, t: t, ctx: ctx, security: &client.Security{TLS: q.ClientTLS(!passwords)}}
-	if passwords {
-		f.security.User, f.security.Password = memquorum.User, memquorum.Password
-	}
+	f := &fleet{Quorum: q, t: t, ctx: ctx, passwords: passwords}
+	f.renewCredentials()
 	t.Cleanup(func() {
 		cancel()
 		f.running.Wait()
@@ -107,9 +108,19 @@ func newFleet(t *testing.T, observers int, passwords bool) *fleet {
 	return f
 }
 
+func (f *fleet) renewCredentials() {
+	s := &client.Security{TLS: f.ClientTLS(!f.passwords)}
+	if f.passwords {
+		s.User, s.Password = memquorum.User, memquorum.Password
+	}
+	f.security.Store(s)
+}
+
+func (f *fleet) rotateCA() { f.RotateCA(f.renewCredentials) }
+
 // open returns a table that lives as long as the test, or nil if it cannot be opened.
 func (f *fleet) open(host netip.Addr, prefix string) *client.Table {
-	c := &client.Client{Dial: f.Net.DialFrom(host), Security: f.security}
+	c := &client.Client{Dial: f.Net.DialFrom(host), GetSecurity: f.security.Load}
 	table, err := c.OpenTable(f.ctx, f.Addresses(config.Client)[:len(f.Voters)], client.TableOptions{Prefix: prefix})
 	if err != nil {
 		f.t.Errorf("open a table: %v", err)

@@ -48,7 +48,8 @@ func (q *Quorum) ClientTLS(withCertificate bool) *tls.Config {
 }
 
 // RotateCA replaces the CA in the operator's three stages. Clients that trust the old CA accept the new certificates.
-func (q *Quorum) RotateCA() {
+// It calls renewClients while the members trust both CAs.
+func (q *Quorum) RotateCA(renewClients func()) {
 	const reloadTime = 3 * time.Second
 	old := q.authority
 	q.authority = must(identity.NewAuthority(q.ClusterID, time.Now()))
@@ -56,6 +57,7 @@ func (q *Quorum) RotateCA() {
 	time.Sleep(reloadTime)
 	q.issue(must(old.CrossSign(q.authority)))
 	time.Sleep(reloadTime)
+	renewClients()
 	q.trust(q.authority)
 	time.Sleep(reloadTime)
 }
