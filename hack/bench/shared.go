@@ -301,7 +301,8 @@ func watchBesideOthers(ctx context.Context, c *cluster) (figures, error) {
 		return nil, err
 	}
 	f := figures{}
-	for _, p := range watchPoints {
+	// Tables load all earlier writes of their prefix, so the most tables go first.
+	for _, p := range slices.Backward(watchPoints) {
 		if err := p.measure(ctx, c, leader, f); err != nil {
 			return nil, fmt.Errorf("%d readers: %w", p.readers, err)
 		}
