@@ -44,7 +44,7 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 // userFile returns a file from the Secret of the first user that has one of these roles and whose
 // Secret is readable. Users with a writePrefix come last, because they may not write every key.
 func (c *cluster) userFile(ctx context.Context, mq *v1alpha1.MetadataQuorum, file string, roles []v1alpha1.UserRole) ([]byte, error) {
-	err := fmt.Errorf("add one with the role %s to spec.security.users", roles[len(roles)-1])
+	err := fmt.Errorf("add a user with the role %s to spec.security.users", roles[len(roles)-1])
 	var unlimited, limited []v1alpha1.UserSpec
 	for _, u := range access.Users(mq.Spec.Security) {
 		if u.WritePrefix == nil {

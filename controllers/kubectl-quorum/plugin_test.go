@@ -213,7 +213,7 @@ func TestPlugin(t *testing.T) {
 		if err := running.Client.Patch(t.Context(), safe, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"security":{"users":null}}}`))); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := quorum("handoff", "safe"); err == nil || !strings.Contains(err.Error(), "add one with the role Admin") {
+		if _, err := quorum("handoff", "safe"); err == nil || !strings.Contains(err.Error(), "add a user with the role Admin") {
 			t.Errorf("without an administrator: %v", err)
 		}
 		if err := running.Client.Delete(t.Context(), safe); err != nil {
