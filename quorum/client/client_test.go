@@ -195,6 +195,7 @@ func TestDescribeQuorumSaysWhy(t *testing.T) {
 		ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
 		go func() {
 			c := must(ln.Accept())
+			_, _ = c.Read(make([]byte, 4096)) // a server responds only to a request
 			_, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n"))
 			_ = c.Close()
 		}()

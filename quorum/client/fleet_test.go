@@ -216,6 +216,33 @@ func TestSecondTableOfAClientFailsAtOnceIfAllAddressesRefuse(t *testing.T) {
 	})
 }
 
+func TestNetworkThatFailsDuringAHandshakeBlocksNoLaterConnection(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		var dials atomic.Int32
+		table := openTable(t, q, func(ctx context.Context, network, address string) (net.Conn, error) {
+			switch dials.Add(-1) {
+			case 1: // closed before the first response, so the client checks whether the listener wants TLS
+				here, there := net.Pipe()
+				go func() {
+					_, _ = there.Read(make([]byte, 4096))
+					_ = there.Close()
+				}()
+				return here, nil
+			case 0:
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return q.Net.Dial(ctx, network, address)
+		}, "")
+		time.Sleep(15 * time.Second) // idle connections close
+		dials.Store(2)
+		mustSync(t, table)
+		if left := dials.Load(); left >= 0 {
+			t.Errorf("Sync needed only %d dials", 2-left)
+		}
+	})
+}
+
 func TestTableOfAChangedClientUsesTheNewSettings(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		c := &client.Client{Bootstrap: q.Addresses(config.Client)}

@@ -100,6 +100,8 @@ func (c *Client) wantsTLS(ctx context.Context, address string) (seen bool) {
 	if c.security() != nil {
 		return false
 	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout()) // the network may have failed, and the next attempt waits for this check
+	defer cancel()
 	conn, err := c.dial(ctx, address)
 	if err != nil {
 		return false
