@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -334,15 +333,13 @@ func (d *demo) evict(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("only %d voters run", len(voters))
 	}
 
+	// The second request follows the first directly. If they overlapped, the API server would retry one of them after 500 ms, when
+	// a simulated Pod may already be back.
 	var answers [2]error
-	var group sync.WaitGroup
 	for i, p := range voters[:2] {
 		d.printf("   evict %s", p.Name)
-		group.Go(func() {
-			answers[i] = d.kube.SubResource("eviction").Create(ctx, p, &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: p.Name, Namespace: p.Namespace}})
-		})
+		answers[i] = d.kube.SubResource("eviction").Create(ctx, p, &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: p.Name, Namespace: p.Namespace}})
 	}
-	group.Wait()
 	var granted, refused string
 	for i, p := range voters[:2] {
 		d.printf("     %s: %s", p.Name, answer(answers[i]))
