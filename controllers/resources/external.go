@@ -89,7 +89,7 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 		s.Spec.PublishNotReadyAddresses = true
 	} else {
 		// Some admission policies forbid two Services with the same selector. The members of every release have this label.
-		s.Spec.Selector["app.kubernetes.io/part-of"] = "kraft-operator"
+		s.Spec.Selector[partOfLabel] = partOf
 	}
 	switch spec.Type {
 	case v1alpha1.ExternalLoadBalancer:

@@ -62,11 +62,11 @@ func Host(mq *v1alpha1.MetadataQuorum, nodeID int32) string {
 // Labels returns the labels of every object of a quorum.
 func Labels(mq *v1alpha1.MetadataQuorum) map[string]string {
 	return map[string]string{
-		"app.kubernetes.io/name":    "metadataquorum",
-		instanceLabel:               mq.Name,
-		"app.kubernetes.io/part-of": "kraft-operator",
-		managedByLabel:              managedBy,
-		v1alpha1.LabelQuorum:        mq.Name,
+		"app.kubernetes.io/name": "metadataquorum",
+		instanceLabel:            mq.Name,
+		partOfLabel:              partOf,
+		managedByLabel:           managedBy,
+		v1alpha1.LabelQuorum:     mq.Name,
 	}
 }
 
@@ -94,6 +94,8 @@ func poolMembers(quorum, pool string) map[string]string {
 const (
 	instanceLabel   = "app.kubernetes.io/instance"
 	managedByLabel  = "app.kubernetes.io/managed-by"
+	partOfLabel     = "app.kubernetes.io/part-of"
+	partOf          = "kraft-operator"
 	managedBy       = "kraft-operator"
 	componentLabel  = "app.kubernetes.io/component"
 	componentMember = "member"
