@@ -131,10 +131,14 @@ func readySince(pod *corev1.Pod) time.Time {
 }
 
 // silent reports whether the node controller has marked the Pod not ready because its node is
-// unreachable. The node controller changes only Ready, so ContainersReady stays true.
+// unreachable. The node controller changes only Ready, so ContainersReady and the readiness gates stay true.
 func silent(pod *corev1.Pod) bool {
-	c := podCondition(pod, corev1.ContainersReady)
-	return c != nil && c.Status == corev1.ConditionTrue && len(pod.Spec.ReadinessGates) == 0
+	isTrue := func(t corev1.PodConditionType) bool {
+		c := podCondition(pod, t)
+		return c != nil && c.Status == corev1.ConditionTrue
+	}
+	gateClosed := slices.ContainsFunc(pod.Spec.ReadinessGates, func(g corev1.PodReadinessGate) bool { return !isTrue(g.ConditionType) })
+	return isTrue(corev1.ContainersReady) && !gateClosed
 }
 
 // containerStatus returns the status of the member's container. The Pod may also have injected

@@ -50,3 +50,24 @@ func TestAFormatPodIsJudgedByItsLastExit(t *testing.T) {
 		}
 	}
 }
+
+func TestAReadinessGateDoesNotHideAnUnreachableNode(t *testing.T) {
+	const gate = "example.com/target-health"
+	for status, want := range map[corev1.ConditionStatus]bool{corev1.ConditionTrue: true, corev1.ConditionFalse: false} {
+		pod := corev1.Pod{
+			Spec: corev1.PodSpec{ReadinessGates: []corev1.PodReadinessGate{{ConditionType: gate}}},
+			Status: corev1.PodStatus{
+				Phase:             corev1.PodRunning,
+				ContainerStatuses: []corev1.ContainerStatus{{Name: "quorum", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}},
+				Conditions: []corev1.PodCondition{
+					{Type: corev1.PodReady, Status: corev1.ConditionFalse},
+					{Type: corev1.ContainersReady, Status: corev1.ConditionTrue},
+					{Type: gate, Status: status},
+				},
+			},
+		}
+		if got := memberPodFact(&pod, 1000).Silent; got != want {
+			t.Errorf("with the gate %s, the node counts as unreachable: %t, want %t", status, got, want)
+		}
+	}
+}
