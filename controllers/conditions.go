@@ -182,7 +182,7 @@ func nothingHeldBack(o plan.Observation) bool {
 // outcomeOf combines the planned step with the result of executing it. The failure of an optional
 // action does not hide why the step is stalled.
 func outcomeOf(step plan.Step, actErr error) outcome {
-	out := outcome{reason: step.Reason, message: step.Message, stalled: step.Stalled, failed: actErr != nil}
+	out := outcome{reason: step.Reason, message: step.Message, stalled: step.Stalled, failed: step.Failed || actErr != nil}
 	var refused *refusal
 	switch {
 	case errors.As(actErr, &refused) && refused.optional && step.Stalled:

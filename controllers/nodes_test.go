@@ -16,6 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 func TestANewPodTemplateExcludesANode(t *testing.T) {
@@ -51,6 +52,50 @@ func TestANewPodTemplateExcludesANode(t *testing.T) {
 		_, s.unstored = render(c.after)
 		if got := s.excludes(plan.Pod{Revision: s.revisions[0].Name}, node); got != c.want {
 			t.Errorf("%s: the node is excluded: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestTheStatusKeepsTheRevisionOfALostPod(t *testing.T) {
+	last := reconciled(v1alpha1.MetadataQuorumStatus{}, noTrouble)
+	for range 2 {
+		last = reconciled(last, func(s *scope, responses []*status.Member) { s.obs.Pods, responses[2] = s.obs.Pods[:2], nil })
+	}
+	if m := last.Members[2]; m.Pod != "" || m.Revision != "r" {
+		t.Errorf("the member has Pod %q and revision %q, want no Pod and revision r", m.Pod, m.Revision)
+	}
+}
+
+func TestTheNodeOfAMemberWithoutPodIsReadOnlyForANewPlacement(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
+	render := func(image, pool string) *resources.Stored {
+		mq.Spec.PodTemplate = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"spec":{"nodeSelector":{"pool":%q}}}`, pool)}
+		stored, err := resources.Render(mq, "cluster", image)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return stored
+	}
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{"pool": "old", corev1.LabelHostname: "n1"}}}
+	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
+	volume.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
+		MatchExpressions: []corev1.NodeSelectorRequirement{{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{"n1"}}},
+	}}}}
+	for pool, c := range map[string]struct {
+		reader client.Reader // nil fails the test if it is used
+		want   plan.PinnedNode
+	}{
+		"new": {reader: readerOf(node, volume), want: plan.PinnedNode{Name: "n1", Excluded: true}},
+		"old": {},
+	} {
+		s := &scope{mq: mq}
+		s.revisions = append(s.revisions, *resources.Revision(mq, render("quorum:1", "old"), 1))
+		s.obs.Memory.PodRevisions = map[string]string{"c0": s.revisions[0].Name}
+		s.obs.Revision.Name, s.unstored = "next", render("quorum:2", pool)
+		s.obs.Claims = []plan.Claim{{Name: "c0", VolumeName: "v"}}
+		(&MetadataQuorumReconciler{APIReader: c.reader}).observePinnedNodes(t.Context(), s)
+		if got := s.obs.Claims[0].PinnedTo; got != c.want {
+			t.Errorf("with the pool %q the disk is pinned to %+v, want %+v", pool, got, c.want)
 		}
 	}
 }

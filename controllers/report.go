@@ -257,6 +257,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 			s.Zone = m.Progress.Zone
 		}
 		if p := m.Pod; p == nil {
+			s.Revision = o.Memory.PodRevisions[m.Claim]
 			s.Message = cmp.Or(plan.FormatProgress(o, m.NodeID), "there is no Pod")
 			if results.OverQuota(o, m.NodeID) {
 				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, oldQuotaMessage
@@ -362,8 +363,11 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 // memoryOf reads the planner's Memory from the status.
 func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	var voters, withoutPod, overQuota []int32
-	failures := map[int32]string{}
+	failures, podRevisions := map[int32]string{}, map[string]string{}
 	for _, s := range mq.Status.Members {
+		if s.Claim != "" && s.Revision != "" {
+			podRevisions[s.Claim] = s.Revision
+		}
 		if s.Reason != "" && s.Reason != v1alpha1.ReasonQuotaExceeded && mq.Status.ObservedGeneration == mq.Generation {
 			failures[s.NodeID] = s.Reason
 		}
@@ -379,6 +383,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
 	m.Failures = failures
+	m.PodRevisions = podRevisions
 	m.Bootstrapped = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
 	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -34,7 +35,7 @@ func keepStall(mq *v1alpha1.MetadataQuorum, members []v1alpha1.MemberStatus, out
 		return out
 	}
 	retrying := slices.ContainsFunc(members, func(m v1alpha1.MemberStatus) bool {
-		if m.NodeID >= v1alpha1.FirstObserverID && !strings.Contains(last.Message, strconv.Itoa(int(m.NodeID))) {
+		if m.NodeID >= v1alpha1.FirstObserverID && !namesMember(last.Message, m.NodeID) {
 			return false // an observer may be down for long without being the cause
 		}
 		joinerFailed := last.Reason == v1alpha1.ReasonJoinerNotReady && m.Role != v1alpha1.RoleVoter && m.Reason != ""
@@ -47,4 +48,10 @@ func keepStall(mq *v1alpha1.MetadataQuorum, members []v1alpha1.MemberStatus, out
 		return out
 	}
 	return outcome{reason: last.Reason, message: last.Message, stalled: true, failed: out.failed, unchecked: unchecked}
+}
+
+// namesMember reports whether a message has the node ID as a word, or as a part of a Pod's or PVC's name.
+func namesMember(message string, nodeID int32) bool {
+	words := strings.FieldsFunc(message, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return slices.Contains(words, strconv.Itoa(int(nodeID)))
 }

@@ -190,12 +190,37 @@ func TestEveryStallLastsUntilItsCauseIsKnownToBeGone(t *testing.T) {
 
 func TestALostObserverKeepsOnlyItsOwnStall(t *testing.T) {
 	members := []v1alpha1.MemberStatus{{NodeID: 2, Role: v1alpha1.RoleVoter}, {NodeID: 1001, Reason: v1alpha1.ReasonMemberNotReady}}
-	for message, want := range map[string]bool{"Pod q-2 is not ready": false, "Pod q-1001 is not ready": true} {
+	for message, want := range map[string]bool{
+		"Pod q-2 is not ready": false, "Pod q-1001 is not ready": true, "Pod q-2 is not ready: PVC q-2-a1001f3c has 10010 bytes left": false,
+	} {
 		stall := plan.Step{Reason: v1alpha1.ReasonMemberNotReady, Message: message, Stalled: true}
 		mq := after(statusOf(trouble(noTrouble), stall, nil), noTrouble).mq
 		if got := keepStall(mq, members, outcome{reason: v1alpha1.ReasonLeaderTrial}); got.stalled != want {
 			t.Errorf("after %q the outcome is %+v, want a stall: %t", message, got, want)
 		}
+	}
+}
+
+func TestAVolumeThatStaysUnreadableStallsTheUpdate(t *testing.T) {
+	unreadableAfter := func(d time.Duration) troubleChange {
+		return func(s *scope, _ []*status.Member) {
+			s.obs.Pods[2].Revision, s.obs.Claims[2].PinnedTo.Unknown = "old", true
+			if since := s.obs.Now.Add(-d); d > 0 {
+				s.mq.Status.FailingSince = timePointer(since)
+			}
+		}
+	}
+	s := trouble(unreadableAfter(0))
+	first := statusOf(s, plan.Next(s.obs), nil)
+	expectCondition(t, &first, false, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
+	if first.FailingSince == nil {
+		t.Error("the status does not record since when the read fails")
+	}
+	s = trouble(unreadableAfter(s.obs.Want.MemberTimeout + time.Second))
+	later := statusOf(s, plan.Next(s.obs), nil)
+	expectCondition(t, &later, true, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
+	if got := stallOf(reconciled(later, noTrouble)); got != "" {
+		t.Errorf("a successful read leaves the stall %s", got)
 	}
 }
 

@@ -12,22 +12,45 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
 // observePinnedNodes finds the volumes that only one node can mount, and the state of that node. It
-// checks only members that are unschedulable or about to be restarted. A failed read never counts as a
-// lost node, because the operator may lack permission to read Nodes.
+// checks only members that are unschedulable, about to be restarted, or about to get a Pod with new scheduling
+// requirements. A failed read never counts as a lost node, because the operator may lack permission to read Nodes.
 func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *scope) {
 	for i := range s.obs.Claims {
 		c := &s.obs.Claims[i]
+		if c.VolumeName == "" {
+			continue
+		}
 		concerned := slices.IndexFunc(s.obs.Pods, func(p plan.Pod) bool {
 			return p.Claim == c.Name && (p.Problem == corev1.PodReasonUnschedulable || plan.Outdated(s.obs, p))
 		})
-		if concerned >= 0 && c.VolumeName != "" {
+		switch {
+		case concerned >= 0:
 			c.PinnedTo = r.pinnedTo(ctx, c.VolumeName, func(node *corev1.Node) bool { return s.excludes(s.obs.Pods[concerned], node) })
+		case s.awaitsPodWithNewPlacement(c):
+			lost := plan.Pod{NodeID: c.NodeID, Revision: s.obs.Memory.PodRevisions[c.Name]}
+			node := r.pinnedTo(ctx, c.VolumeName, func(node *corev1.Node) bool { return s.excludes(lost, node) })
+			if node.Excluded || node.Unknown { // for any other state of the node, the planner waits for the scheduler's verdict
+				c.PinnedTo = node
+			}
 		}
 	}
+}
+
+// awaitsPodWithNewPlacement reports whether a PVC in use has no Pod, and the wanted revision has other scheduling
+// requirements than its last Pod.
+func (s *scope) awaitsPodWithNewPlacement(c *plan.Claim) bool {
+	hasPod := slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool { return p.Claim == c.Name })
+	if hasPod || c.Parked || c.Deleting || s.obs.Want.Hibernated {
+		return false
+	}
+	wanted, last := s.stored(s.obs.Revision.Name), s.stored(s.obs.Memory.PodRevisions[c.Name])
+	return wanted != nil && last != nil && !resources.PlacedAlike(s.mq.Name, v1alpha1.Pool(c.NodeID), wanted, last)
 }
 
 // pinnedTo returns the only node that can mount a volume, if the volume is local or its node affinity

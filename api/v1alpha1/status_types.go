@@ -272,7 +272,8 @@ type MemberStatus struct {
 	// Version is the version of the member's quorum binary. Members of 0.1.0 and 0.2.0 report "dev".
 	// +optional
 	Version string `json:"version,omitempty"`
-	// Revision is the ControllerRevision that the Pod was created from.
+	// Revision is the ControllerRevision that the Pod was created from. While the member has no Pod, it is that
+	// of its last Pod.
 	// +optional
 	Revision string `json:"revision,omitempty"`
 	// Ready is the Pod's Ready condition.

@@ -28,6 +28,12 @@ func (m *model) reconcile(works int) Step {
 		}
 	}
 	m.memory = Remember(o)
+	for _, p := range o.Pods { // as status.members
+		if m.memory.PodRevisions == nil {
+			m.memory.PodRevisions = map[string]string{}
+		}
+		m.memory.PodRevisions[p.Claim] = p.Revision
+	}
 	m.memory.Bootstrapped = m.memory.Bootstrapped || (o.View != nil && o.View.Committed)
 	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader, the PDB only becomes stricter
 		m.budget = stay

@@ -36,6 +36,9 @@ type Replicas struct{ From, To int }
 const (
 	// forecastHorizon is how long a forecast waits for the next action. It exceeds every delay of the planner.
 	forecastHorizon = 48 * time.Hour
+	// forecastExactFor is how long a forecast waits in steps of a second, so that short delays end in the right order.
+	// Then the steps double.
+	forecastExactFor = 20 * time.Second
 	// forecastStepsMax ends a forecast in which the planner never comes to rest.
 	forecastStepsMax = 20_000
 )
@@ -73,6 +76,8 @@ func (c *simulation) run(f *Forecast, check func(Action) Refusal) {
 		case progress:
 			idle = 0
 			c.pass(time.Second)
+		case slices.ContainsFunc(c.o.Pods, c.stopping):
+			c.pass(time.Second)
 		case Done(f.Reason) && untilRestart > 0:
 			c.pass(untilRestart)
 		case atRest:
@@ -81,7 +86,10 @@ func (c *simulation) run(f *Forecast, check func(Action) Refusal) {
 			f.Stalls = true
 			return
 		default:
-			wait := max(idle, time.Second)
+			wait := time.Second
+			if idle >= forecastExactFor {
+				wait = idle
+			}
 			idle += wait
 			c.pass(wait)
 		}

@@ -36,6 +36,8 @@ func newSimulation(o Observation) *simulation {
 	c.o.Claims, c.o.Pods, c.o.FormatPods = slices.Clone(o.Claims), slices.Clone(o.Pods), slices.Clone(o.FormatPods)
 	c.o.Shared, c.o.Revisions, c.o.Orphans = slices.Clone(o.Shared), slices.Clone(o.Revisions), slices.Clone(o.Orphans)
 	c.o.External.Objects, c.o.External.Surplus = slices.Clone(o.External.Objects), slices.Clone(o.External.Surplus)
+	c.o.Memory.PodRevisions = map[string]string{}
+	maps.Copy(c.o.Memory.PodRevisions, o.Memory.PodRevisions)
 	if o.Identity != nil {
 		c.o.Identity = new(*o.Identity)
 	}
@@ -234,6 +236,7 @@ func (c *simulation) deletePod(uid types.UID) {
 	p := c.pod(uid)
 	p.Terminating, p.TerminatingSince = true, c.o.Now
 	c.lastClaim[p.NodeID] = p.Claim
+	c.o.Memory.PodRevisions[p.Claim] = p.Revision
 }
 
 func (c *simulation) bind(claim *Claim) {
@@ -274,19 +277,31 @@ func (c *simulation) pass(d time.Duration) {
 	}
 }
 
+// podDelay is how long a Pod takes to start or to terminate. As in a real cluster, the operator takes its next step
+// meanwhile, and what it sees then decides which revision another new Pod gets.
+const podDelay = 2 * time.Second
+
+// stopping reports whether a Pod is terminating, and will be gone soon.
+func (c *simulation) stopping(p Pod) bool {
+	stuck := c.broken[p.UID] && c.o.unreachable(&p)
+	return p.Terminating && !stuck
+}
+
+func (c *simulation) healthy(p Pod) bool { return !c.broken[p.UID] && p.Ready }
+
 func (c *simulation) runPods() {
 	o := &c.o
-	o.Pods = slices.DeleteFunc(o.Pods, func(p Pod) bool { return p.Terminating && !(c.broken[p.UID] && o.unreachable(&p)) })
+	o.Pods = slices.DeleteFunc(o.Pods, func(p Pod) bool { return c.stopping(p) && o.Now.Sub(p.TerminatingSince) >= podDelay })
 	for i := range o.Pods {
 		p := &o.Pods[i]
-		if c.broken[p.UID] {
-			continue
-		}
-		if !p.Running {
-			p.Phase, p.Running, p.Started = corev1.PodRunning, true, o.Now.Add(-time.Second)
+		switch {
+		case p.Terminating:
+			p.Running, p.Ready = false, false
+		case c.broken[p.UID]:
+		case !p.Running && o.Now.Sub(p.Created) >= podDelay:
+			p.Phase, p.Running, p.Ready, p.Started = corev1.PodRunning, true, false, o.Now
 			p.Node = cmp.Or(p.Node, string(p.UID))
-		}
-		if !p.Ready {
+		case p.Running && !p.Ready:
 			p.Ready, p.ReadySince = true, o.Now
 		}
 	}
@@ -323,7 +338,7 @@ func (c *simulation) releaseClaims() {
 func (c *simulation) runQuorum(d time.Duration) {
 	o := &c.o
 	if o.View == nil || len(o.View.Voters) == 0 {
-		if !slices.ContainsFunc(o.Pods, func(p Pod) bool { return !c.broken[p.UID] }) {
+		if !slices.ContainsFunc(o.Pods, c.healthy) {
 			return
 		}
 		o.View = c.firstView()
@@ -337,7 +352,7 @@ func (c *simulation) runQuorum(d time.Duration) {
 	v.Observers, v.Emptied, v.Uptime = nil, nil, map[int32]time.Duration{}
 	var healthy []int32
 	for _, p := range o.Pods {
-		if c.broken[p.UID] {
+		if !c.healthy(p) {
 			continue
 		}
 		v.Uptime[p.NodeID] = max(o.Now.Sub(p.Started), time.Second)

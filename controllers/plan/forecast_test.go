@@ -133,7 +133,7 @@ func TestForecasts(t *testing.T) {
 		},
 		"a removed voter is not restarted first": {
 			o:    build(3, 0, upgrade(), leader(0), want(func(w *Want) { w.Voters = 1 })),
-			want: summary{Reason: done, Restarted: []int32{0}, Stopped: []int32{1, 2}, Claims: "park PVC c2, park PVC c1"},
+			want: summary{Reason: done, Restarted: []int32{0}, Stopped: []int32{2, 1}, Claims: "park PVC c2, park PVC c1"},
 		},
 		"another VolumeAttributesClass": {
 			o:    build(1, 0, volumes, want(func(w *Want) { w.AttributesClass = "fast" })),
@@ -184,5 +184,13 @@ func TestForecasts(t *testing.T) {
 		if diff := cmp.Diff(c.want, got, cmpopts.EquateEmpty()); diff != "" || f.Incomplete {
 			t.Errorf("%s: %s; incomplete: %t (-want +got):\n%s", name, f.Message, f.Incomplete, diff)
 		}
+	}
+}
+
+func TestTheForecastOfTheLargestUpdateIsComplete(t *testing.T) {
+	slow := want(func(w *Want) { w.MinReady, w.LeaderTrial = time.Minute, time.Hour })
+	f := Predict(build(7, 128, upgrade(), slow), accepted)
+	if f.Incomplete || f.Stalls || len(f.Restarted) != 7+128 {
+		t.Errorf("%d restarts, incomplete: %t, stalls: %t: %s", len(f.Restarted), f.Incomplete, f.Stalls, f.Message)
 	}
 }

@@ -50,6 +50,15 @@ func TestHistories(t *testing.T) {
 	t.Logf("%d histories with %d changes of the voters", *histories, changes)
 }
 
+// In these histories a member is added in the same step that would restart another.
+func TestHistoriesThatOnceFailed(t *testing.T) {
+	for _, seed := range []uint64{1920, 6068} {
+		if _, failure := play(seed, Next); failure != "" {
+			t.Errorf("history %d: %s", seed, failure)
+		}
+	}
+}
+
 // Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
 // with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {

@@ -214,6 +214,9 @@ func (o Observation) onOldRevision(p *Pod) bool {
 // a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
 // revision; tried is true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
+	if last := revisionToStay(o, m); last != "" {
+		return last
+	}
 	wanted, fallback := o.Revision.Name, fallbackRevision(o)
 	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the fallback has
 	// the same requirements, another observer that is unschedulable is no reason to use it.

@@ -308,6 +308,8 @@ func (m *model) kubelet() {
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case (c.PinnedTo.NotReady || m.noRoom[id]) && p.Phase == corev1.PodPending:
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
+		case c.PinnedTo.Excluded && p.Revision == m.revision:
+			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case p.Node == "":
 			p.Node, p.Problem = "n", ""
 		case m.bad[p.Revision] || m.noImage[id]:

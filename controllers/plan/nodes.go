@@ -16,6 +16,22 @@ func (m member) stranded() bool {
 	return m.claim != nil && !m.claim.Deleting && (m.claim.PinnedTo.Cordoned || m.claim.PinnedTo.Excluded)
 }
 
+// mayBeExcluded reports whether only one node can mount the member's disk, and the wanted revision does not allow that
+// node. It is also true while the operator cannot tell.
+func (m member) mayBeExcluded() bool {
+	return m.claim != nil && (m.claim.PinnedTo.Excluded || m.claim.PinnedTo.Unknown)
+}
+
+// revisionToStay returns the revision of a member's last Pod, if the wanted one may keep it off its node. Otherwise
+// it returns "". Without this, a power failure in the middle of a move would leave the voters Pending.
+func revisionToStay(o Observation, m member) string {
+	last := o.Memory.PodRevisions[m.claim.Name]
+	if !m.mayBeExcluded() || !slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
+		return ""
+	}
+	return last
+}
+
 // heldInPlace reports whether a rollout must skip an outdated member, because it is stranded, or because it leads
 // and no other voter can be updated to take over.
 func (o Observation) heldInPlace(m member) bool {
@@ -32,11 +48,13 @@ func (o Observation) heldInPlace(m member) bool {
 	})
 }
 
-// awaitPinnedNodes holds up a rollout while the operator cannot tell whether a running, outdated member is stranded.
+// awaitPinnedNodes holds up a rollout while the operator cannot tell whether an outdated member is stranded.
 func awaitPinnedNodes(o Observation) (Step, bool) {
 	for _, m := range members(o) {
-		if m.pod.keepsRunning() && o.outdated(m.pod) && m.claim != nil && m.claim.PinnedTo.Unknown {
-			return wait(v1alpha1.ReasonApplying, "cannot read the PV of PVC %s or its Node; retrying", m.claim.Name)
+		if m.pod.stays() && o.outdated(m.pod) && m.claim != nil && m.claim.PinnedTo.Unknown {
+			s, ok := wait(v1alpha1.ReasonApplying, "cannot read the PV of PVC %s or its Node; retrying", m.claim.Name)
+			s.Failed = true
+			return s, ok
 		}
 	}
 	return Step{}, false

@@ -35,6 +35,14 @@ func newPVC(id int32) change {
 }
 
 func TestStrandedMembers(t *testing.T) {
+	lostPodOf := func(revision string) change {
+		return func(o *Observation) {
+			noPod(2)(o)
+			o.Memory.PodRevisions = map[string]string{"c2": revision}
+			o.Revisions = []OldRevision{{Name: revision, UID: "u-own", Config: "u-own-config"}, {Name: oldRevision, UID: "u-old", Config: "u-config"}}
+		}
+	}
+	ownRevision := []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: "orders-own"}}
 	run(t, map[string]row{
 		"a voter on an excluded node is skipped": {
 			o: quiet(upgrade(1000), excluded(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{Pod: "orders-0", UID: "u-0", NodeID: 0}},
@@ -61,6 +69,16 @@ func TestStrandedMembers(t *testing.T) {
 				o.Revisions = []OldRevision{{Name: oldRevision, UID: "u-old", Config: "u-config"}}
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: oldRevision}},
+		},
+		"a Pod that cannot start is not replaced by one that cannot be scheduled": {
+			o: quiet(upgrade(0, 1, 1000, 1001), excluded(2), unscheduled(2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true,
+		},
+		"a lost Pod gets its own revision again": {
+			o: quiet(upgrade(1000), excluded(2), lostPodOf("orders-own")), reason: v1alpha1.ReasonCreatingMembers, actions: ownRevision,
+		},
+		"also while its node cannot be read": {
+			o:      quiet(upgrade(1000), claims(func(c *Claim) { c.PinnedTo.Unknown = true }, 2), lostPodOf("orders-own")),
+			reason: v1alpha1.ReasonCreatingMembers, actions: ownRevision,
 		},
 		"a drained voter may only wait for a reboot": {o: quiet(cordoned(2), unscheduled(2)), reason: v1alpha1.ReasonNodeCordoned},
 		"a voter that the spec keeps off its node waits in vain": {
@@ -142,6 +160,26 @@ func TestNewNodeSelectorStopsNoVoter(t *testing.T) {
 	m.endsWith(6, 0, 1, 3)
 	if took := m.now.Sub(start); took > 3*time.Minute {
 		t.Errorf("replacing three nodes took %s", took)
+	}
+}
+
+func TestAQuorumThatLosesAllPodsDuringAMoveStartsAgain(t *testing.T) {
+	for moved := range 3 {
+		m := formed(t, 3)
+		for id := range int32(3) {
+			m.claimOf(id).PinnedTo = PinnedNode{Name: "n", Excluded: true}
+		}
+		m.revision = "r2"
+		for range moved {
+			m.follow(v1alpha1.ReasonNodeExcluded)
+		}
+		m.untilReason(v1alpha1.ReasonNodeExcluded)
+		clear(m.pods)
+		m.until("all voters", func(Step) bool { return len(Contributing(m.observe())) == 3 })
+		for range 3 - moved {
+			m.follow(v1alpha1.ReasonNodeExcluded)
+		}
+		m.settle(1200)
 	}
 }
 

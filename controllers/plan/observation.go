@@ -478,6 +478,8 @@ type Memory struct {
 	// WithoutPod are the members that had no Pod in the last reconcile. OverQuota are those of them whose
 	// Pod a ResourceQuota rejected. Both come from status.members.
 	WithoutPod, OverQuota []int32
+	// PodRevisions holds the revision of the last Pod on each PVC, by the PVC's name, from status.members.
+	PodRevisions map[string]string
 	// Failures holds the last result of Failure by node ID, from status.members. A new spec empties it.
 	Failures map[int32]string
 	// Committed is the highest high watermark seen at a leader, and its epoch.

@@ -65,6 +65,23 @@ func TestAnObserverThatIsDownDelaysNoUpdate(t *testing.T) {
 	})
 }
 
+func TestAnObserverThatHadNoNodeBeforeANewPlacementDelaysNoVoter(t *testing.T) {
+	for observers := int32(1); observers <= 3; observers++ {
+		m := newModel(3, observers, t.Fatalf)
+		m.settle(300)
+		m.noRoom = map[int32]bool{1000: true}
+		m.kill(1000)
+		m.until("a Pending observer", func(Step) bool { return m.pods[1000] != nil && m.pods[1000].unplaced() })
+		m.revision = "r2"
+		m.until("updated voters", func(Step) bool { return stableRevision(m.observe()) == "r2" })
+		if got := m.pods[1000].Revision; got != "r2" {
+			t.Errorf("the Pending observer keeps revision %s, although the new one might fit", got)
+		}
+		clear(m.noRoom)
+		m.settle(300)
+	}
+}
+
 func TestWhichObserversAScaleDownRemoves(t *testing.T) {
 	zones := func(names ...string) change {
 		return func(o *Observation) {

@@ -15,6 +15,7 @@ type Step struct {
 	// time or offset, so they change only when the situation does.
 	Reason, Message string
 	Stalled         bool // progress needs a user's action, not just time
+	Failed          bool // a failed read holds up the step, which stalls the quorum if it lasts as long as a failed action would
 	Actions         []Action
 	RequeueAfter    time.Duration // delay until the next reconcile; always set, because members send no watch events
 }
@@ -258,7 +259,7 @@ func missingPods(o Observation) []Action {
 	}
 	for _, m := range append(first, last...) {
 		if revision := revisionForNewPod(o, m, len(acts) > 0); revision != "" {
-			acts = append(acts, CreateMemberPod{m.id, m.claim.Name, revision, o.restartDue()})
+			acts = append(acts, CreateMemberPod{NodeID: m.id, Claim: m.claim.Name, Revision: revision, RestartedAt: o.restartDue()})
 		}
 	}
 	return acts

@@ -58,14 +58,15 @@ func replaceNonContributing(o Observation) (Step, bool) {
 			continue
 		}
 		cannotStart := !p.Running && p.stuck() && !o.starting(p)
+		deletion := DeletePod{Pod: p.Name, UID: p.UID, NodeID: p.NodeID}
 		switch {
 		case m.claimDeleting(): // keep the Pod: deleting it would let the PVC's deletion finish
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
-			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
-		case cannotStart && o.outdated(p) && mayReplaceBroken(o, m):
-			acts := check(o, m)
-			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
+			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), deletion)
+		case m.mayBeExcluded(): // its new Pod would get the same revision again
+		case cannotStart && o.outdated(p) && !o.unfitAsCanary(m) && mayReplaceBroken(o, m):
+			acts := append(check(o, m), deletion)
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.Token, p.Problem)), acts...)
 		}
 	}
@@ -106,7 +107,7 @@ func check(o Observation, m member) []Action {
 	if m.claim == nil || slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Revision == o.Revision.Name }) {
 		return nil
 	}
-	return []Action{CheckPod{m.id, m.claim.Name, o.Revision.Name}}
+	return []Action{CheckPod{NodeID: m.id, Claim: m.claim.Name, Revision: o.Revision.Name}}
 }
 
 // noQuorum leaves running Pods and lost disks alone while no majority confirms a leader. Missing Pods
@@ -152,7 +153,7 @@ func noQuorum(o Observation) (Step, bool) {
 // the cause. It skips voters that are about to be replaced.
 func firstBrokenVoter(o Observation) (reason, why string) {
 	for _, m := range voterSet(o) {
-		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o)) {
+		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o) && !m.mayBeExcluded()) {
 			continue
 		}
 		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {

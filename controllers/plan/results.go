@@ -67,9 +67,9 @@ func (e attempt) blocks(o Observation, a Action) bool {
 		// Until the PVC is marked, only the Pod shows that a format or a restore has finished.
 		return e.result != Succeeded
 	case Disruptive(a) && e.result == Succeeded:
-		// If a Pod that was waiting for quota has just been created, skip the disruptive action. The step was
-		// planned without that member, which may now have to test the new revision before any voter does.
-		return waitsForQuota(o, e.action)
+		// If a member has just been added, or has got the quota for its Pod, skip the disruptive action. The step
+		// was planned without that member, which may now have to test the new revision before any other does.
+		return (addsMember(o, e.action) && !freesQuota(o, a)) || waitsForQuota(o, e.action)
 	case Disruptive(a):
 		return !Optional(o, e.action, e.result) && !freesQuota(o, a)
 	case !createsPod || e.result == Succeeded:
@@ -107,6 +107,18 @@ func Optional(o Observation, a Action, r Result) bool {
 func freesQuota(o Observation, a Action) bool {
 	d, ok := a.(DeletePod)
 	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
+}
+
+// addsMember reports whether action a gives a PVC to a member that is not in the voter set.
+func addsMember(o Observation, a Action) bool {
+	switch a := a.(type) {
+	case CreateClaim:
+		return o.entry(a.NodeID) == nil
+	case UnparkClaim:
+		return o.entry(a.NodeID) == nil
+	default:
+		return false
+	}
 }
 
 func createsVoterPod(o Observation, a Action) bool {

@@ -50,6 +50,7 @@ func rollout(o Observation) (Step, bool) {
 		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil:
 			// Deleting the Pod would delete the disk. The function exchange replaces this voter instead.
 		case o.heldInPlace(m): // the rule strandedMember reports why
+		case o.unfitAsCanary(m):
 		case m.observer || o.entry(m.id) == nil: // a member that has yet to join the voter set counts as an observer
 			observers = append(observers, m)
 		case m.id == o.View.Leader:
@@ -158,6 +159,19 @@ func canaryDue(o Observation, outdated []member) bool {
 	return len(outdated) > 0 && !revisionProven(o) && len(canaries(o)) == 0
 }
 
+// unfitAsCanary reports whether m is an observer that is unschedulable on a revision that other members run, while
+// the wanted revision has new scheduling requirements. If it got that revision first, the operator could not tell
+// whether the revision keeps it from being scheduled, and would update no voter. So it waits until a voter has it.
+func (o Observation) unfitAsCanary(m member) bool {
+	if !m.observer || !m.pod.unplaced() || o.Revision.VotersPlacedAlike || revisionProven(o) {
+		return false
+	}
+	if majorityLost(o).Reason != "" { // no voter will be updated, and a recovery may need the observer's log
+		return false
+	}
+	return slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.keepsRunning() && p.Revision == m.pod.Revision })
+}
+
 // replaceObserver restarts the next observer. One that is not ready goes first, because the PDB may
 // allow no other eviction while it is down.
 func replaceObserver(o Observation, observers []member) (Step, bool) {
@@ -173,9 +187,10 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 			return refused(gate)
 		}
 	}
-	// While such an observer is down, the observers' PDB allows no eviction, so delete the Pod
+	// While such an observer is down, or one has no PVC, the observers' PDB allows no eviction, so delete the Pod
 	// instead. That is safe, because a drain cannot evict another observer either.
-	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.downAnyway)
+	all := observerMembers(o)
+	spent := m.observer && (len(all) < int(o.Want.Observers) || slices.ContainsFunc(all, o.downAnyway))
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
@@ -200,6 +215,9 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 		return refused(r)
 	}
 	if o.caughtUp(next) {
+		if s, due := beginTrial(o, next); due {
+			return s, true
+		}
 		if r := gateLeaderTrial(o, next); r.Reason != "" {
 			return refused(r)
 		}

@@ -38,7 +38,7 @@ func reverting(o Observation) bool {
 		return false
 	}
 	stable := stableRevision(o)
-	return stable != "" && (stable == o.Revision.Name || slices.Contains(o.Revision.VotersAlike, stable))
+	return stable != "" && o.wantedForVoters(stable)
 }
 
 // handBack begins a revert with a handoff to a voter that runs the stable revision. It skips the gates,
@@ -66,7 +66,16 @@ func handBack(o Observation) (Step, bool) {
 
 // handBackRequested reports whether the current revert has had its one attempt.
 func handBackRequested(o Observation) bool {
-	return o.Memory.HandBackRequested && o.Memory.Revision == o.Revision.Name && reverting(o)
+	return o.Memory.HandBackRequested && sameUpdate(o) && reverting(o)
+}
+
+// sameUpdate reports whether the previous reconcile wanted the same for the voters. A change that concerns only
+// observers must not end a stall, and so make a bad revision lead again.
+func sameUpdate(o Observation) bool { return o.wantedForVoters(o.Memory.Revision) }
+
+// wantedForVoters reports whether a revision is the wanted one, or differs from it only for observers.
+func (o Observation) wantedForVoters(revision string) bool {
+	return revision == o.Revision.Name || slices.Contains(o.Revision.VotersAlike, revision)
 }
 
 // heldVoter returns the voter that the trial keeps: the last one on an old revision. It returns nil if there is
@@ -80,6 +89,23 @@ func heldVoter(o Observation) *member {
 		return nil
 	}
 	return &old[0]
+}
+
+// beginTrial hands off to an updated voter before the held voter is restarted, if an old voter still leads. The
+// rollout has then skipped the leader, because its PVC is being deleted.
+func beginTrial(o Observation, next member) (Step, bool) {
+	if held := heldVoter(o); held == nil || held.id != next.id || o.updatedVoterLeads() {
+		return Step{}, false
+	}
+	leader := member{id: o.View.Leader, pod: o.pod(o.View.Leader)}
+	if r := gateTrialInterrupted(o, leader); r.Reason != "" {
+		return refused(r)
+	}
+	updated := func(m member) bool { return !o.onOldRevision(m.pod) }
+	if len(successors(o, leader, updated)) == 0 { // waiting would also hold up the replacement of the leader's PVC
+		return Step{}, false
+	}
+	return handOff(o, leader, updated)
 }
 
 // gateLeaderTrial requires that an updated voter has led for rollout.leaderTrial before the last old voter is
@@ -109,7 +135,7 @@ func gateTrialInterrupted(o Observation, leader member) Refusal {
 	if !o.Want.LeaderTrialSet || !trialStarted(o) {
 		return Refusal{}
 	}
-	if held := heldVoter(o); held == nil || held.id != leader.id {
+	if leader.pod == nil || !o.onOldRevision(leader.pod) {
 		return Refusal{}
 	}
 	return Refusal{
@@ -122,12 +148,11 @@ func gateTrialInterrupted(o Observation, leader member) Refusal {
 
 // trialStarted reports whether an updated voter has led since only one old voter is left.
 func trialStarted(o Observation) bool {
-	sameUpdate := o.Memory.Revision == o.Revision.Name
 	held := heldVoter(o)
 	switch {
 	case held == nil:
 		return false
-	case !sameUpdate: // the leader or the handoff may be left over from the previous update
+	case !sameUpdate(o): // the leader or the handoff may be left over from the previous update
 		return o.updatedVoterLeads()
 	}
 	// A successor that fails at once may have lost leadership before the operator saw it lead.

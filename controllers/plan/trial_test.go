@@ -56,6 +56,13 @@ func TestLeaderTrial(t *testing.T) {
 		},
 		"other old voters are not held":                    {o: onTrial(upgrade(1000, 2)), reason: v1alpha1.ReasonReplacing, actions: evict(1)},
 		"unless the PVC of the other one is being deleted": {o: onTrial(upgrade(1000, 2), deletingClaim(0)), reason: v1alpha1.ReasonLeaderTrial},
+		"if that one leads, it hands off first": {
+			o:      onTrial(upgrade(1000, 2), leader(0), deletingClaim(0), notStarted, ledFor(time.Hour)),
+			reason: v1alpha1.ReasonHandingOff, actions: []Action{handOffFrom(0, 2)},
+		},
+		"but only once": {
+			o: onTrial(upgrade(1000, 2), leader(0), deletingClaim(0)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(0)},
+		},
 		"a voter that is long behind is not held": {
 			o: onTrial(lagging(time.Minute, 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
 		},
@@ -85,6 +92,12 @@ func TestLeaderTrial(t *testing.T) {
 		},
 		"a new spec ends the stall": {
 			o: onTrial(leader(1), func(o *Observation) { o.Memory.Revision = "orders-bad" }), reason: v1alpha1.ReasonHandingOff, actions: []Action{handOffFrom(1, 0, 2)},
+		},
+		"but not one that concerns only observers": {
+			o: onTrial(leader(1), func(o *Observation) {
+				o.Memory.Revision, o.Revision.VotersAlike = "orders-alike", []string{"orders-alike"}
+			}),
+			reason: v1alpha1.ReasonLeaderTrialInterrupted, stalled: true,
 		},
 		"a third revision replaces the bad followers first": {o: onTrial(thirdRevision), reason: v1alpha1.ReasonReplacing, actions: evict(0)},
 		"and the bad leader before the voter that is known to work": {

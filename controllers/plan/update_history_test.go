@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// This file plays random histories of rolling updates: observers go down, revisions start but cannot lead, and
+// This file plays random histories of rolling updates: observers go down or get no PVC, revisions start but cannot lead, and
 // the user reverts at any step. update_invariants_test.go has the invariants that hold in all kinds of history.
 
 func TestUpdateHistories(t *testing.T) {
@@ -192,6 +192,8 @@ func (h *updates) injectFault() {
 		h.failObserver(observer)
 	case fault == 18:
 		h.observersReturn()
+	case fault == 19: // the storage quota is used up
+		h.refuses = is[CreateClaim]
 	}
 }
 
@@ -219,6 +221,7 @@ func (h *updates) failObserver(p *modelPod) {
 }
 
 func (h *updates) observersReturn() {
+	h.refuses = nil
 	clear(h.cut)
 	clear(h.noRoom)
 	for _, p := range h.pods {
@@ -314,7 +317,8 @@ func (h *updates) updateTo(revision string) map[int32]int {
 			p := h.pods[m.NodeID]
 			return p == nil || (!h.down(p) && (p.Revision != revision || !p.Ready || p.Terminating))
 		}
-		if len(s.Actions) == 0 && !slices.ContainsFunc(Members(h.observe()), pending) {
+		acted := slices.ContainsFunc(s.Actions, func(a Action) bool { return h.refuses == nil || !h.refuses(a) })
+		if !acted && !slices.ContainsFunc(Members(h.observe()), pending) {
 			return created
 		}
 	}
