@@ -53,6 +53,12 @@ func TestAnObserverThatIsDownDelaysNoUpdate(t *testing.T) {
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: newRevision}},
 		},
+		"an observer comes back updated while the second voter starts": {
+			o: quiet(upgrade(0, 2, 1000), noPod(1001), waiting("", 0), created(now, 0), func(o *Observation) {
+				o.Revisions = []OldRevision{{Name: oldRevision, UID: "u-old", Config: "u-config"}}
+			}),
+			reason: v1alpha1.ReasonMemberNotReady, actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}},
+		},
 		"one that the revision may have made unschedulable stops the update": {
 			o: quiet(upgrade(1001), withoutNode(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
