@@ -60,15 +60,19 @@ func awaitPinnedNodes(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// strandedMember reports an outdated member that the rollout has skipped because it is stranded.
+// strandedMember reports an outdated member that the rollout has skipped because it is stranded. It names the leader
+// last, so that moving all members takes one election.
 func strandedMember(o Observation) (Step, bool) {
-	for _, m := range members(o) {
-		if m.pod.stays() && o.outdated(m.pod) && m.stranded() {
-			reason, advice := o.strandedAdvice(m)
-			return stall(reason, "Pod %s is outdated but cannot be restarted: %s", m.pod.Name, advice)
-		}
+	skipped := slices.DeleteFunc(members(o), func(m member) bool { return !m.stranded() || !m.pod.stays() || !o.outdated(m.pod) })
+	if len(skipped) == 0 {
+		return Step{}, false
 	}
-	return Step{}, false
+	m := skipped[0]
+	if m.id == o.View.Leader && len(skipped) > 1 {
+		m = skipped[1]
+	}
+	reason, advice := o.strandedAdvice(m)
+	return stall(reason, "Pod %s is outdated but cannot be restarted: %s", m.pod.Name, advice)
 }
 
 // reportUnplaced adds the way out to a step that waits for the Pod of a stranded member. It needs a leader,

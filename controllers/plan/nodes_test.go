@@ -157,9 +157,42 @@ func TestNewNodeSelectorStopsNoVoter(t *testing.T) {
 	for range 3 {
 		m.follow(v1alpha1.ReasonNodeExcluded)
 	}
-	m.endsWith(6, 0, 1, 3)
+	m.endsWith(6, 1, 2, 3)
 	if took := m.now.Sub(start); took > 3*time.Minute {
 		t.Errorf("replacing three nodes took %s", took)
+	}
+}
+
+func TestMovingAllVotersTakesFewElections(t *testing.T) {
+	for name, c := range map[string]struct {
+		next         func(m *model)
+		electionsMax int32
+	}{
+		"in the order of the messages": {next: func(m *model) { m.follow(v1alpha1.ReasonNodeExcluded) }, electionsMax: 1},
+		"from the lowest ID up, which begins with the leader": {
+			next: func(m *model) {
+				m.untilReason(v1alpha1.ReasonNodeExcluded)
+				voters := m.liveVoters()
+				m.claimOf(voters[slices.IndexFunc(voters, func(id int32) bool { return m.claimOf(id).PinnedTo.Excluded })]).Deleting = true
+			},
+			electionsMax: 2,
+		},
+	} {
+		for _, voters := range []int32{3, 5, 7} {
+			m := formed(t, voters)
+			start, epoch := m.now, m.epoch
+			for id := range voters {
+				m.claimOf(id).PinnedTo = PinnedNode{Name: "n", Excluded: true}
+			}
+			m.revision = "r2"
+			for range voters {
+				c.next(m)
+			}
+			m.settle(1200)
+			if elections, took := m.epoch-epoch, m.now.Sub(start); elections > c.electionsMax || took > time.Duration(voters)*40*time.Second {
+				t.Errorf("%s: moving %d voters took %s and %d elections, want at most %d", name, voters, took, elections, c.electionsMax)
+			}
+		}
 	}
 }
 

@@ -127,8 +127,13 @@ func removeVoter(o Observation, m member) (Step, bool) {
 		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("removing voter %d; the voter set will have %d", m.id, len(o.View.Voters)-1),
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
-	if stays := staying(o, m); len(successors(o, m, stays)) > 0 {
-		return handOff(o, m, stays) // a successor that is about to leave would have to hand off again
+	// A successor that is about to leave, or to be moved to another node, would have to hand off again.
+	stays := staying(o, m)
+	staysOnItsNode := func(heir member) bool { return stays(heir) && !heir.stranded() }
+	for _, fits := range []func(member) bool{staysOnItsNode, stays} {
+		if len(successors(o, m, fits)) > 0 {
+			return handOff(o, m, fits)
+		}
 	}
 	return handOff(o, m, func(member) bool { return true })
 }
