@@ -212,7 +212,7 @@ func (o Observation) onOldRevision(p *Pod) bool {
 // If the wanted revision is invalid or has not run successfully yet, the member gets an older revision
 // that a voter still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to
 // a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
-// revision; tried is true for the others.
+// revision; tried is true for the others. A member whose node the wanted revision excludes keeps the one that it had.
 func revisionForNewPod(o Observation, m member, tried bool) string {
 	if last := revisionToStay(o, m); last != "" {
 		return last
