@@ -45,11 +45,15 @@ func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *sc
 // awaitsPodWithNewPlacement reports whether a PVC in use has no Pod, and the wanted revision has other scheduling
 // requirements than its last Pod.
 func (s *scope) awaitsPodWithNewPlacement(c *plan.Claim) bool {
+	revision := s.obs.Memory.PodRevisions[c.Name]
+	if revision == "" || revision == s.obs.Revision.Name {
+		return false
+	}
 	hasPod := slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool { return p.Claim == c.Name })
 	if hasPod || c.Parked || c.Deleting || s.obs.Want.Hibernated {
 		return false
 	}
-	wanted, last := s.stored(s.obs.Revision.Name), s.stored(s.obs.Memory.PodRevisions[c.Name])
+	wanted, last := s.stored(s.obs.Revision.Name), s.stored(revision)
 	return wanted != nil && last != nil && !resources.PlacedAlike(s.mq.Name, v1alpha1.Pool(c.NodeID), wanted, last)
 }
 
