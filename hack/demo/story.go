@@ -313,7 +313,7 @@ func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string
 	return words, nil
 }
 
-// evict evicts two voters at once, as two node drains would. Exactly one eviction must be granted.
+// evict evicts two voters, one directly after the other, as two node drains would. Exactly one eviction must be granted.
 func (d *demo) evict(ctx context.Context) (string, error) {
 	if err := d.disruptionAllowed(ctx); err != nil {
 		return "", err
