@@ -408,6 +408,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.HibernatedRevision = r.HibernatedRevision
 	m.StableRevision, m.PreviousRevision = r.StableRevision, r.PreviousRevision
 	m.TrialStarted, m.HeldVoter = r.TrialStarted, r.HeldVoter
+	m.EvictedEpoch = r.EvictedEpoch
 	m.HandBackRequested, m.HandBackSucceeded = r.HandBackRequested, r.HandBackSucceeded
 	if h := r.LastHandoff; h != nil {
 		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
@@ -449,6 +450,7 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.HibernatedRevision = m.HibernatedRevision
 	next.StableRevision, next.PreviousRevision = m.StableRevision, m.PreviousRevision
 	next.TrialStarted, next.HeldVoter = m.TrialStarted, m.HeldVoter
+	next.EvictedEpoch = m.EvictedEpoch
 	next.HandBackRequested, next.HandBackSucceeded = m.HandBackRequested, m.HandBackSucceeded
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false

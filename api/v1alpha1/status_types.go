@@ -107,7 +107,7 @@ type ImageSourceStatus struct {
 	// From is Spec while spec.image is set. It is Revert if that field was removed before all voters ran its image, so
 	// that they returned to the image before. It is Members if the field was removed later, so that they keep it.
 	From ImageOrigin `json:"from"`
-	// Earlier is the image that the members ran before the one that they keep, if it is known.
+	// Earlier is the image to set in order to go back, if From is Members and that image is known.
 	// +optional
 	Earlier string `json:"earlier,omitempty"`
 }
@@ -393,6 +393,10 @@ type RolloutStatus struct {
 	// TrialStarted is true if an updated voter has led while only one voter was left on an old revision.
 	// +optional
 	TrialStarted bool `json:"trialStarted,omitempty"`
+	// EvictedEpoch is the last epoch of the trial whose leader was evicted. If the held voter leads in the next
+	// epoch, the operator hands off again.
+	// +optional
+	EvictedEpoch int32 `json:"evictedEpoch,omitempty"`
 	// HandBackRequested is true if the operator has requested the handoff with which a revert begins.
 	// +optional
 	HandBackRequested bool `json:"handBackRequested,omitempty"`

@@ -7,6 +7,7 @@ func Remember(o Observation) Memory {
 	m.StableRevision = stableRevision(o)
 	m.PreviousRevision = previousRevision(o)
 	m.TrialStarted = trialStarted(o)
+	m.EvictedEpoch = evictedEpoch(o)
 	m.HandBackRequested, m.HandBackSucceeded = handBackRequested(o), handBackSucceeded(o)
 	m.HeldVoter, m.Leader = nil, nil
 	if held := heldVoter(o); held != nil {

@@ -480,6 +480,8 @@ type Memory struct {
 	Leader, HeldVoter *int32
 	// TrialStarted is true if a voter has led with Revision while only one voter was left on an old revision.
 	TrialStarted bool
+	// EvictedEpoch is the last epoch of the trial whose leader was evicted, or 0.
+	EvictedEpoch int32
 	// HandBackRequested is true if the operator has requested a handoff during the revert to Revision.
 	HandBackRequested bool
 	// HandBackSucceeded is true if a voter has led with Revision since the last such request.

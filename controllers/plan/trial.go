@@ -98,8 +98,8 @@ func gateTrialInterrupted(o Observation, leader member) Finding {
 	}
 }
 
-// trialStarted reports whether an updated voter has led since only one old voter is left. The eviction of that leader
-// resets it, so that the operator hands off again.
+// trialStarted reports whether an updated voter has led since only one old voter is left. It is reset if an eviction
+// makes the old voter lead, so that the operator hands off again.
 func trialStarted(o Observation) bool {
 	held := heldVoter(o)
 	switch {
@@ -111,7 +111,7 @@ func trialStarted(o Observation) bool {
 	// A successor that fails at once may have lost leadership before the operator saw it lead.
 	h := o.justHandedOff()
 	unseen := h != nil && h.From == held.id
-	return o.updatedVoterLeads() || ((o.Memory.TrialStarted || unseen) && !leaderWasEvicted(o))
+	return o.updatedVoterLeads() || ((o.Memory.TrialStarted || unseen) && !leadsByEviction(o, *held))
 }
 
 // justHandedOff returns the successful handoff that this reconcile is the first to see, or nil.
@@ -122,20 +122,32 @@ func (o Observation) justHandedOff() *Handoff {
 	return nil
 }
 
-// leaderWasEvicted reports whether the Eviction API is removing an updated leader, as in a drain. If the old voter
-// takes over, that is an accident. It returns false if a user may have moved leadership too.
-func leaderWasEvicted(o Observation) bool {
+// leadsByEviction reports whether the held voter has taken over directly from an evicted leader, which is an accident.
+// It returns false if a user or a failure may have moved leadership too.
+func leadsByEviction(o Observation, held member) bool {
+	epoch := evictedEpoch(o)
+	if v := o.View; epoch == 0 || v == nil || v.Leader != held.id || v.Epoch != epoch+1 {
+		return false
+	}
+	h := o.Handoff
+	requested := h != nil && h.Requested && h.FromEpoch == epoch
+	return !requested
+}
+
+// evictedEpoch returns the last epoch of this trial whose updated leader the Eviction API has removed, as in a drain, or 0.
+// The Pod may be gone before its successor is known, so the result is remembered.
+func evictedEpoch(o Observation) int32 {
+	if heldVoter(o) == nil {
+		return 0
+	}
 	id, epoch := o.Memory.Leader, o.Memory.Epoch
 	if v := o.View; v != nil && v.Leader >= 0 && o.pod(v.Leader).evicted() {
 		id, epoch = &v.Leader, v.Epoch
 	}
 	if id == nil || !o.pod(*id).evicted() || o.onOldRevision(o.pod(*id)) {
-		return false
+		return o.Memory.EvictedEpoch
 	}
-	electionsUnseen := o.View != nil && o.View.Epoch > epoch+1
-	h := o.Handoff
-	requested := h != nil && h.Requested && h.From == *id && h.FromEpoch == epoch
-	return !electionsUnseen && !requested
+	return epoch
 }
 
 func (p *Pod) evicted() bool { return p != nil && p.Terminating && p.Evicted }

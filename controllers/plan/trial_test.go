@@ -131,6 +131,28 @@ func TestLeaderTrial(t *testing.T) {
 	})
 }
 
+func TestOnlyTheElectionAfterAnEvictionIsAnAccident(t *testing.T) {
+	during := onTrial(terminating(2), evicted(2))
+	podIsBack := func(elections int32) change {
+		return func(o *Observation) {
+			o.Memory = Remember(during)
+			o.View.Epoch = during.View.Epoch + elections
+		}
+	}
+	requested := func(o *Observation) {
+		o.Handoff = &Handoff{ID: "7-8", From: 2, To: 1, FromEpoch: during.View.Epoch, Succeeded: true, Requested: true}
+	}
+	again := handOffFrom(1, 0, 2)
+	again.Epoch++
+	run(t, map[string]row{
+		"the held voter takes over": {o: onTrial(leader(1), podIsBack(1)), reason: v1alpha1.ReasonHandingOff, actions: []Action{again}},
+		"a user hands off to it first": {
+			o: onTrial(leader(1), podIsBack(1), requested), reason: v1alpha1.ReasonLeaderTrialInterrupted, stalled: true,
+		},
+		"the successor fails unseen": {o: onTrial(leader(1), podIsBack(2)), reason: v1alpha1.ReasonLeaderTrialInterrupted, stalled: true},
+	})
+}
+
 func TestTheTrialsMessageIsStableAndNamesItsEnd(t *testing.T) {
 	const want = "orders-2 leads with the new revision, on trial until 2026-11-30T12:10:01Z. " +
 		"orders-1 keeps revision orders-old until then. To finish sooner, lower rollout.leaderTrial. To go back, revert the spec"
