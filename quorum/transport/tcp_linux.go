@@ -38,11 +38,12 @@ func peerClosed(conn syscall.RawConn) (closed bool) {
 	return closed
 }
 
-// acknowledged returns how many bytes the peer has acknowledged.
+// acknowledged returns how many bytes the peer has acknowledged. It includes selective acknowledgements, or the count would stand
+// still after a lost packet, and then jump.
 func acknowledged(conn syscall.RawConn) (bytes int64) {
 	_ = conn.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			bytes = int64(info.Bytes_acked)
+			bytes = int64(info.Bytes_acked) + int64(info.Sacked)*int64(info.Snd_mss)
 		}
 	})
 	return bytes

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 // highest rate that it has seen.
 type link struct {
 	capacity   float64 // estimated bytes per second
+	recent     float64 // bytes per second at the last measurement
+	strained   bool    // that measurement found a long transfer in motion
 	transfers  []*transfer
 	backlog    [lanes]int64 // the bytes that the transfers of each lane have left, without the slow ones
 	measuredAt raft.Instant
@@ -55,6 +58,8 @@ const (
 	measureEvery = 100 * time.Millisecond
 	// initialCapacity is low, because too high an estimate would start too many transfers. One fast transfer corrects it.
 	initialCapacity = 2 << 20
+	// trustedCapacity is the most that an earlier measurement counts for, because the link's rate may have dropped since.
+	trustedCapacity = 64 << 20
 	// overlap is how long before the end of the backlog the next transfer may begin, so that the link is never idle.
 	overlap = 20 * time.Millisecond
 	// mediumBacklog is the least backlog that the medium lane allows. Its transfers take a few round trips, whatever the link's rate.
@@ -66,7 +71,7 @@ const (
 
 // hasRoom reports whether a transfer of that lane may begin.
 func (l *link) hasRoom(in lane) bool {
-	allowed := l.capacity * overlap.Seconds()
+	allowed := l.window()
 	if in == mediumLane {
 		allowed = max(allowed, mediumBacklog)
 	}
@@ -75,7 +80,17 @@ func (l *link) hasRoom(in lane) bool {
 
 // votersFillIt reports whether the voters need the whole link now.
 func (l *link) votersFillIt() bool {
-	return float64(l.backlog[voterLane]) > l.capacity*overlap.Seconds()
+	return float64(l.backlog[voterLane]) > l.window()
+}
+
+// window returns the backlog that the link is expected to send within overlap. While transfers take long, only the current rate counts. Too
+// high an estimate then adds one transfer for each measurement, and not all that wait.
+func (l *link) window() float64 {
+	assumed := float64(trustedCapacity)
+	if l.strained {
+		assumed = initialCapacity
+	}
+	return min(l.capacity, max(l.recent, assumed)) * overlap.Seconds()
 }
 
 // add reserves the link for a response of about that size.
@@ -127,6 +142,9 @@ func (l *link) measure(now raft.Instant) {
 	measured, total := l.sample(now)
 	rates, moving, voters := 0.0, 0, 0
 	for _, t := range measured {
+		if t.slow && t.rate > 2*t.rateAlone { // a lost packet has held it back, and not its receiver
+			l.setSlow(t, false)
+		}
 		if t.rate > 0 {
 			rates += t.rate
 			moving++
@@ -137,12 +155,16 @@ func (l *link) measure(now raft.Instant) {
 	}
 	full := displaces(measured)
 	if full {
-		l.capacity /= 2
+		l.capacity = min(l.capacity/2, math.Sqrt(l.capacity*total)) // faster if it is far too high
 	}
 	if voters >= 2 { // one voter may be slow, but what limits several is the link, whose rate may have dropped
 		l.capacity = min(l.capacity, initialCapacity)
 	}
 	l.capacity = max(l.capacity, total)
+	l.recent, l.strained = total, moving > 0
+	if l.isIdle() {
+		l.recent = 0
+	}
 
 	hasSpare := !full && max(total, rates) < l.capacity/2
 	found := false

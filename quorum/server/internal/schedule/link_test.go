@@ -10,7 +10,8 @@ import (
 
 // receiver takes one response, at no more than its rate.
 type receiver struct {
-	rate     float64 // bytes per second
+	rate     float64       // bytes per second
+	stall    time.Duration // it gets nothing for that long if it begins beside another, as if a full queue had dropped its packets
 	got      float64
 	transfer *transfer
 	began    time.Duration
@@ -31,13 +32,17 @@ func send(l *link, rate float64, receivers []*receiver) (most int) {
 			r := receivers[0]
 			r.transfer, r.began = l.add(largeLane, responseSize), elapsed
 			l.begin(raft.Instant(elapsed), r.transfer, responseSize, func() int64 { return int64(r.got) })
+			if len(running) == 0 {
+				r.stall = 0
+			}
 			receivers, running = receivers[1:], append(running, r)
 		}
 		most = max(most, len(running))
 		slices.SortStableFunc(running, func(a, b *receiver) int { return int(a.rate - b.rate) })
 		left := rate
-		for i, r := range running {
-			share := min(r.rate, left/float64(len(running)-i))
+		moving := slices.DeleteFunc(slices.Clone(running), func(r *receiver) bool { return elapsed < r.began+r.stall })
+		for i, r := range moving {
+			share := min(r.rate, left/float64(len(moving)-i))
 			r.got += share * step.Seconds()
 			left -= share
 		}
@@ -79,6 +84,21 @@ func TestFullLinkCarriesFewTransfersAtOnce(t *testing.T) {
 				t.Errorf("%d transfers ran at once, and all took %.1f s; want at most %d, and %.1f s", most, took, row.most, need)
 			}
 		})
+	}
+}
+
+func TestSharpDropOfTheRateStartsFewTransfers(t *testing.T) {
+	for stall, want := range map[time.Duration]int{0: 3, 200 * time.Millisecond: 7} {
+		receivers := receiversAt(unlimited, 30)
+		for _, r := range receivers {
+			r.stall = stall
+		}
+		l := &link{capacity: 1 << 30}
+		const rate = 10 << 20
+		if most := send(l, rate, receivers); most > want || l.capacity > 2*rate {
+			t.Errorf("with a stall of %v, %d transfers ran at once, and the estimate is %.0f; want at most %d, and about %d",
+				stall, most, l.capacity, want, rate)
+		}
 	}
 }
 
