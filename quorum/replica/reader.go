@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -145,6 +146,18 @@ func (r Reader) Find(g *Range) (storage.Records, error) {
 		return storage.Records{}, ErrOutdated
 	}
 	return found, nil
+}
+
+// Prepare does a bounded part of a search's work, and reports whether little is left for Search.
+func (r Reader) Prepare(s *Search) (done bool, err error) {
+	timestamp := s.timestamp
+	if timestamp == MaxTimestamp {
+		timestamp = math.MaxInt64
+	}
+	if s.logOnly {
+		return r.dir.Log.PrepareSearch(timestamp, s.end)
+	}
+	return r.dir.PrepareSearch(timestamp, s.end)
 }
 
 // Search finds the first record at or after the timestamp or, for MaxTimestamp, the first record with the

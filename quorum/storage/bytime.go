@@ -27,6 +27,17 @@ func (l *Log) OffsetForTimestamp(timestamp, upTo int64) (Position, bool, error) 
 // MaxTimestamp is like Dir.MaxTimestamp, but searches only the log, not the checkpoint.
 func (l *Log) MaxTimestamp(upTo int64) (Position, bool, error) { return l.times.latest(l, upTo) }
 
+// PrepareSearch does a bounded part of the work of OffsetForTimestamp, or with math.MaxInt64 of MaxTimestamp. It reports whether
+// little is left. A caller that must not be busy for long repeats it until then.
+func (d *Dir) PrepareSearch(timestamp, upTo int64) (done bool, err error) {
+	return d.times.prepare(d, timestamp, upTo)
+}
+
+// PrepareSearch is like Dir.PrepareSearch, but for a search of only the log.
+func (l *Log) PrepareSearch(timestamp, upTo int64) (done bool, err error) {
+	return l.times.prepare(l, timestamp, upTo)
+}
+
 // searchable is the topic or the log.
 type searchable interface {
 	Walk(from, upTo int64, fn func(record.Batch) error) error
@@ -58,11 +69,34 @@ type timeMark struct {
 // markInterval is about the most work between two marks, and so the most that a search repeats.
 const markInterval = 256 << 10
 
+// marksPerStep is how many marks one call of prepare adds.
+const marksPerStep = 4
+
+// errStepDone stops a walk that has added as many marks as it may.
+var errStepDone = errors.New("the step is done")
+
+func (t *timeline) prepare(s searchable, timestamp, upTo int64) (done bool, err error) {
+	if timestamp != math.MaxInt64 && !needsMarks(s, s.firstAfter(timestamp), upTo) {
+		return true, nil
+	}
+	_, _, err = t.advance(s, timestamp, upTo, marksPerStep)
+	if errors.Is(err, errStepDone) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// needsMarks reports whether the index has led a search to an unset header, and not to its record.
+func needsMarks(s searchable, from, upTo int64) bool {
+	unsetFrom := s.firstAfter(math.MaxInt64)
+	return unsetFrom <= from && unsetFrom < upTo
+}
+
 // first finds the first record below upTo with that timestamp or a later one.
 func (t *timeline) first(s searchable, timestamp, upTo int64) (Position, bool, error) {
 	from := s.firstAfter(timestamp)
-	if unsetFrom := s.firstAfter(math.MaxInt64); unsetFrom <= from && unsetFrom < upTo { // the index stops at an unset header
-		before, _, err := t.advance(s, timestamp, upTo)
+	if needsMarks(s, from, upTo) {
+		before, _, err := t.advance(s, timestamp, upTo, math.MaxInt)
 		if err != nil {
 			return Position{}, false, err
 		}
@@ -75,7 +109,7 @@ func (t *timeline) first(s searchable, timestamp, upTo int64) (Position, bool, e
 func (t *timeline) latest(s searchable, upTo int64) (Position, bool, error) {
 	for {
 		version := s.version()
-		_, largest, err := t.advance(s, math.MaxInt64, upTo)
+		_, largest, err := t.advance(s, math.MaxInt64, upTo, math.MaxInt)
 		if err != nil || largest == math.MinInt64 {
 			return Position{}, false, err
 		}
@@ -87,8 +121,8 @@ func (t *timeline) latest(s searchable, upTo int64) (Position, bool, error) {
 }
 
 // advance adds marks until one has the timestamp or reaches upTo. It returns an offset before which all records are older,
-// and the largest timestamp that it has seen below upTo.
-func (t *timeline) advance(s searchable, timestamp, upTo int64) (olderBefore, largest int64, err error) {
+// and the largest timestamp that it has seen below upTo. If that takes more than mostMarks, it returns errStepDone.
+func (t *timeline) advance(s searchable, timestamp, upTo int64, mostMarks int) (olderBefore, largest int64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if v := s.version(); t.marks == nil || v != t.version {
@@ -103,7 +137,11 @@ func (t *timeline) advance(s searchable, timestamp, upTo int64) (olderBefore, la
 		marks = slices.Clone(marks[:beyond])
 	}
 	if last := marks[len(marks)-1]; last.largest < timestamp {
+		had := len(marks)
 		err = s.Walk(last.end, upTo, func(b record.Batch) (err error) {
+			if shared && len(marks)-had >= mostMarks { // a copy would lose its progress, and has little to do
+				return errStepDone
+			}
 			marks, err = addMark(marks, b)
 			if err == nil && marks[len(marks)-1].largest >= timestamp {
 				return errFound

@@ -30,8 +30,15 @@ func TestSearchesByTimeDoNotDecodeTheLogAgain(t *testing.T) {
 		}
 		mustAppend(t, d, batchforms.WithMaxTimestamp(raw, -1))
 	}
-	if _, found, err := d.OffsetForTimestamp(1_000_000, batches); found || err != nil {
-		t.Fatalf("a future time: found %t, %v", found, err)
+	for done := false; !done; {
+		read = 0
+		var err error
+		if done, err = d.PrepareSearch(1_000_000, batches); err != nil || read > batches*size/8 {
+			t.Fatalf("one step read %d of %d bytes: %v", read, batches*size, err)
+		}
+	}
+	if _, found, err := d.OffsetForTimestamp(1_000_000, batches); found || err != nil || read > batches*size/4 {
+		t.Fatalf("a future time: found %t after %d bytes, %v", found, read, err)
 	}
 	for range 100 {
 		timestamp, upTo := random.Int64N(2200), 1+random.Int64N(batches)

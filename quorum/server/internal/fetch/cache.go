@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/keyfilter"
@@ -42,13 +43,26 @@ const (
 	pieceOverhead   = 384 // the memory of an entry without its prefix and batches
 )
 
+// has reports whether find would return at once.
+func (c *pieceCache) has(key pieceKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := cmp.Or(c.newer[key], c.older[key])
+	if e == nil {
+		return false
+	}
+	select {
+	case <-e.ready:
+		return true
+	default:
+		return false
+	}
+}
+
 // find returns the cached piece, or else calls compute. The caller must not modify the piece's batches.
 func (c *pieceCache) find(key pieceKey, compute func() (keyfilter.Piece, error)) (keyfilter.Piece, error) {
 	c.mu.Lock()
-	e := c.newer[key]
-	if e == nil {
-		e = c.older[key]
-	}
+	e := cmp.Or(c.newer[key], c.older[key])
 	if e != nil {
 		c.mu.Unlock()
 		<-e.ready

@@ -156,12 +156,10 @@ func (s *Service) scan(p *poll, read replica.ReadResult, upTo int64) (found scan
 		}
 		key := pieceKey{snapshot: found.topic, prefix: p.prefix, offset: found.Next}
 		rest := read.Range.Between(found.Next, read.HighWatermark)
-		piece, err := s.pieces.find(key, func() (keyfilter.Piece, error) {
-			if s.scheduler.DecodeWouldQueue(key.offset) {
-				p.ticket.Release() // the link must not be idle meanwhile
-			}
-			return s.selectPiece(rest, key)
-		})
+		if s.scheduler.DecodeWouldQueue(key.offset) && !s.pieces.has(key) {
+			p.ticket.Release() // the link must not be idle meanwhile
+		}
+		piece, err := s.pieces.find(key, func() (keyfilter.Piece, error) { return s.selectPiece(rest, key) })
 		switch {
 		case errors.Is(err, schedule.ErrBusy):
 			return found, nil

@@ -55,17 +55,28 @@ func (s *Scheduler) Decode(offset int64, size int, deadline raft.Instant, work f
 	return s.decode(deadline, work)
 }
 
-// Search performs a search by time. It returns ErrBusy as Decode does.
+// Search performs a search by time, in steps between which other work gets its turn. It returns ErrBusy if it is not finished by
+// about the deadline. The next search then continues its work.
 func (s *Scheduler) Search(search *replica.Search, deadline raft.Instant) (found storage.Position, err error) {
 	if err := s.acquire(s.searching, deadline); err != nil {
 		return storage.Position{}, err
 	}
 	defer func() { <-s.searching }()
-	err = s.decode(deadline, func(reader replica.Reader) (err error) {
-		found, err = reader.Search(search)
-		return err
-	})
-	return found, err
+	for {
+		done := false
+		err = s.decode(deadline, func(reader replica.Reader) (err error) {
+			if done, err = reader.Prepare(search); done {
+				found, err = reader.Search(search)
+			}
+			return err
+		})
+		if done || err != nil {
+			return found, err
+		}
+		if s.now() >= deadline {
+			return storage.Position{}, ErrBusy
+		}
+	}
 }
 
 func (s *Scheduler) decode(deadline raft.Instant, work func(replica.Reader) error) error {
