@@ -277,13 +277,13 @@ func TestObserversGetQuotaInOrder(t *testing.T) {
 	}
 }
 
-func TestQuotaIsRememberedByReasonOrByTheOldMessage(t *testing.T) {
+func TestQuotaIsRememberedByReason(t *testing.T) {
 	mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Members: []v1alpha1.MemberStatus{
 		{NodeID: 1000, Reason: v1alpha1.ReasonQuotaExceeded, Message: "any text"},
 		{NodeID: 1001, Message: "there is no Pod: a ResourceQuota has refused it"},
 		{NodeID: 1002, Message: "there is no Pod"},
 	}}}
-	if got, want := memoryOf(mq).OverQuota, []int32{1000, 1001}; !slices.Equal(got, want) {
+	if got, want := memoryOf(mq).OverQuota, []int32{1000}; !slices.Equal(got, want) {
 		t.Errorf("over quota: got %v, want %v", got, want)
 	}
 }

@@ -36,6 +36,7 @@ const (
 	eventMemberRestarting      = "MemberRestarting"
 	eventMemberRemoved         = "MemberRemoved"
 	eventCRDOutdated           = "CRDOutdated"
+	eventObjectsTooLarge       = "ObjectsTooLarge"
 	eventDiskCorrupt           = "DiskCorrupt"
 	eventClaimFormatted        = "ClaimFormatted"
 	eventClaimDiscarded        = "ClaimDiscarded"

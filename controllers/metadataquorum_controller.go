@@ -112,6 +112,9 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 
 	// Plan on the cache first. Usually there is nothing to do, and then the reconcile makes no request.
 	s, err := r.observe(ctx, mq, true)
+	if errors.Is(err, errObjectsTooLarge) {
+		r.event(mq, nil, corev1.EventTypeWarning, eventObjectsTooLarge, actionObserve, "%v", err)
+	}
 	if errors.Is(err, errNotPolled) {
 		r.poller.schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil

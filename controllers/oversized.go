@@ -25,9 +25,15 @@ const (
 	// cachedQuorumBytesMax limits a MetadataQuorum, whose status has about 50 KiB with 128 observers.
 	cachedQuorumBytesMax = 128 << 10
 
+	// listedBytesMax limits the large objects of one list, which a reconcile holds all at once.
+	listedBytesMax = 8 << 20
+
 	// annotationStub exists only in memory, and marks a stub.
 	annotationStub = "kraft-operator.io/stub"
 )
+
+var errObjectsTooLarge = fmt.Errorf("the objects of one kind with this quorum's label %s hold more than %d MiB, so the operator leaves the quorum "+
+	"as it is. Remove that label from foreign objects, or shorten their labels and annotations", v1alpha1.LabelQuorum, listedBytesMax>>20)
 
 // slimForCache returns what the cache keeps of an object. It may modify the object.
 func slimForCache(obj client.Object) client.Object {
@@ -56,17 +62,18 @@ func slimForCache(obj client.Object) client.Object {
 }
 
 func oversized(obj client.Object) bool {
-	jsonBytes := func() int {
-		encoded, _ := json.Marshal(obj) // cannot fail: it was decoded from JSON
-		return len(encoded)
+	if _, isQuorum := obj.(*v1alpha1.MetadataQuorum); isQuorum {
+		return sizeOf(obj) > cachedQuorumBytesMax
 	}
-	switch o := obj.(type) {
-	case *v1alpha1.MetadataQuorum:
-		return jsonBytes() > cachedQuorumBytesMax
-	case interface{ Size() int }: // the built-in kinds know their size in protobuf
-		return o.Size() > cachedBytesMax
+	return sizeOf(obj) > cachedBytesMax
+}
+
+func sizeOf(obj client.Object) int {
+	if builtIn, ok := obj.(interface{ Size() int }); ok {
+		return builtIn.Size() // in protobuf
 	}
-	return jsonBytes() > cachedBytesMax
+	encoded, _ := json.Marshal(obj) // cannot fail: it was decoded from JSON
+	return len(encoded)
 }
 
 // withoutStubs is a client that reads from the cache, and replaces each stub with the object from the API server.
@@ -91,7 +98,21 @@ func (c withoutStubs) List(ctx context.Context, list client.ObjectList, options 
 
 // replaceStubs fails if an object is gone. The cache then shows that soon, and the reconcile is retried.
 func replaceStubs(ctx context.Context, api client.Reader, list client.ObjectList) error {
-	return meta.EachListItem(list, func(item runtime.Object) error { return replaceStub(ctx, api, item.(client.Object)) })
+	bytes := 0
+	return meta.EachListItem(list, func(item runtime.Object) error {
+		obj := item.(client.Object)
+		if obj.GetAnnotations()[annotationStub] == "" {
+			return nil
+		}
+		if err := replaceStub(ctx, api, obj); err != nil {
+			return err
+		}
+		bytes += sizeOf(obj)
+		if bytes > listedBytesMax {
+			return errObjectsTooLarge
+		}
+		return nil
+	})
 }
 
 func replaceStub(ctx context.Context, api client.Reader, obj client.Object) error {

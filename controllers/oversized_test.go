@@ -3,6 +3,7 @@ package controllers
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -92,6 +93,20 @@ func TestCacheKeepsLittleOfLargeObjects(t *testing.T) {
 				t.Errorf("-stored +read\n%.1000s", cmp.Diff(test.object, got))
 			}
 		})
+	}
+}
+
+func TestListOfLargeObjectsIsRefusedEarly(t *testing.T) {
+	record := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x-identity"}, Data: map[string]string{"image": strings.Repeat("x", 1_000_000)}}
+	for count, want := range map[int]error{8: nil, 250: errObjectsTooLarge} {
+		var list corev1.ConfigMapList
+		for range count {
+			list.Items = append(list.Items, *slimForCache(record.DeepCopy()).(*corev1.ConfigMap))
+		}
+		api := &oneObject{object: record}
+		if err := replaceStubs(t.Context(), api, &list); !errors.Is(err, want) || api.reads > 9 {
+			t.Errorf("%d objects: got %v after %d requests, want %v", count, err, api.reads, want)
+		}
 	}
 }
 

@@ -2,8 +2,12 @@ package controllers
 
 import (
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
 func TestFormatEndsThoughASidecarRunsOn(t *testing.T) {
@@ -69,5 +73,28 @@ func TestAReadinessGateDoesNotHideAnUnreachableNode(t *testing.T) {
 		if got := memberPodFact(&pod, 1000).Silent; got != want {
 			t.Errorf("with the gate %s, the node counts as unreachable: %t, want %t", status, got, want)
 		}
+	}
+}
+
+func TestOnlyTheEvictionAPIEvicts(t *testing.T) {
+	for reason, want := range map[string]bool{"EvictionByEvictionAPI": true, corev1.PodReasonTerminationByKubelet: false} {
+		disrupted := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason}
+		pod := &corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{disrupted}}}
+		slim(pod)
+		if got := memberPodFact(pod, 0).Evicted; got != want {
+			t.Errorf("%s counts as an eviction: %t", reason, got)
+		}
+	}
+}
+
+func TestStatusKeepsTheEvictedEpoch(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Rollout: &v1alpha1.RolloutStatus{EvictedEpoch: 7}}}
+	onTrial := plan.Observation{
+		Identity: &plan.Identity{}, Memory: memoryOf(mq), Want: plan.Want{LeaderTrial: time.Hour}, Revision: plan.Revision{Name: "new"},
+		Pods: []plan.Pod{{NodeID: 0, Revision: "old"}, {NodeID: 1, Revision: "new"}},
+	}
+	onTrial.Memory.Voters = []int32{0, 1, 2}
+	if got := rolloutStatus(&scope{mq: mq, obs: onTrial}, plan.Finding{}, nil).EvictedEpoch; got != 7 {
+		t.Errorf("got epoch %d, want 7", got)
 	}
 }

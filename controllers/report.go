@@ -225,11 +225,6 @@ func lagOf(v *plan.View, p *plan.Progress) int64 {
 // scale-down or with manually created PVCs, and the limit keeps the status small even then.
 const maxObserversListed = 128
 
-// oldQuotaMessage is the message of a member whose Pod a ResourceQuota rejected. The operator also
-// recognizes a rejection by this text, because the field reason may be missing: release 0.2.0 did not
-// write it, and the CRD of that release prunes it.
-const oldQuotaMessage = "there is no Pod: a ResourceQuota has refused it"
-
 func memberStatuses(o plan.Observation, members []plan.Member, results plan.Results) []v1alpha1.MemberStatus {
 	var list []v1alpha1.MemberStatus
 	observers := 0
@@ -256,7 +251,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 			s.Revision = o.Memory.PodRevisions[m.Claim]
 			s.Message = cmp.Or(plan.FormatProgress(o, m.NodeID), "there is no Pod")
 			if results.OverQuota(o, m.NodeID) {
-				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, oldQuotaMessage
+				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, "there is no Pod: a ResourceQuota has refused it"
 			}
 		} else {
 			s.Pod = p.Name
@@ -373,7 +368,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		if s.Pod == "" {
 			withoutPod = append(withoutPod, s.NodeID)
 		}
-		if s.Reason == v1alpha1.ReasonQuotaExceeded || s.Message == oldQuotaMessage {
+		if s.Reason == v1alpha1.ReasonQuotaExceeded {
 			overQuota = append(overQuota, s.NodeID)
 		}
 	}
