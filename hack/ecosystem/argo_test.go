@@ -100,8 +100,15 @@ func TestArgo(t *testing.T) {
 	a.repo.edit(argoQuorumFile, ", leaderTrial: 1h}", "}")
 	a.commit("Use the default trial")
 	a.change("Upgrade again", firstImage, nextImage)
+	upgrade := a.repo.git("rev-parse", "HEAD")
 	a.awaitSync()
 	expectImages("after the upgrade", nextImage, 3)
+
+	t.Log("a late revert")
+	a.change("Use a long trial", "minReadySeconds: 2}", "minReadySeconds: 2, leaderTrial: 1h}")
+	a.revert(upgrade)
+	a.awaitSync()
+	expectImages("after the late revert, which has no trial", firstImage, 3)
 
 	t.Log("a stall")
 	a.change("Add a wrong setting", "  paused:", "  config: {no.such.key: 1}\n  paused:")
