@@ -4,7 +4,6 @@ package pods
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -63,7 +62,7 @@ func (s *suite) badImage(ctx context.Context) (string, error) {
 			return "", err
 		}
 		if !apimeta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionQuorumAvailable) {
-			return "", errors.New("the quorum is not available while one member cannot start")
+			return "", fmt.Errorf("%w: the quorum is not available while one member cannot start", scenario.ErrViolated)
 		}
 		c := apimeta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled)
 		if c == nil || c.Status != "True" {

@@ -14,9 +14,14 @@ import (
 	"syscall"
 )
 
+// clusterPath returns a path in the directory of the cluster in which the test runs.
+func clusterPath(names ...string) string {
+	return filepath.Join(os.Getenv("LOCALKUBE_STATE"), filepath.Join(names...))
+}
+
 // killNode kills a node of hack/localkube, with its kubelet and Pods.
 func (s *suite) killNode(node string) error {
-	file := filepath.Join("/var/lib/localkube", node+".pid")
+	file := clusterPath(node + ".pid")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err

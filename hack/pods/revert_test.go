@@ -143,6 +143,9 @@ func (s *suite) evictLeaderInLateRevert(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if elections := after.Status.Leader.Epoch - before.Leader.Epoch; elections > 2 {
+		return "", fmt.Errorf("the drain took %d elections, want its own and at most one more", elections)
+	}
 	epochs := fmt.Sprintf("epoch %d → %d", before.Leader.Epoch, after.Status.Leader.Epoch)
 	if written.Before(evicted) {
 		return "a good voter took over, and no write failed; " + epochs, nil
@@ -169,7 +172,7 @@ func (s *suite) awaitStatus(ctx context.Context, what string, matches func(*v1al
 			return "", err
 		}
 		if stalled := apimeta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled); stalled != nil {
-			return "", fmt.Errorf("the quorum has stalled: %s: %s", stalled.Reason, stalled.Message)
+			return "", fmt.Errorf("%w: the quorum has stalled: %s: %s", scenario.ErrViolated, stalled.Reason, stalled.Message)
 		}
 		if mq.Status.ObservedGeneration != mq.Generation || mq.Status.Leader == nil || !matches(&mq.Status) {
 			return what + ": " + scenario.Describe(mq), nil

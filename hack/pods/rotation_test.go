@@ -12,20 +12,32 @@ import (
 	"time"
 
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 )
 
+// localDisks is a StorageClass whose volumes stay on their node. Kubernetes uses the newest default class.
+const localDisks = `---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: pinned, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: localkube/folder
+volumeBindingMode: WaitForFirstConsumer
+parameters: {pinned: "true"}
+`
+
 // TestNodeRotation replaces the nodes of a quorum on local disks, as a node pool upgrade does. Its user runs the commands that
 // the operator names, and nothing else. The cluster has three nodes, so two are old, and one is new.
 func TestNodeRotation(t *testing.T) {
-	const newNode = "node-3"
-	oldNodes := []string{"node-1", "node-2"}
+	const newNode = "node-1" // the cluster's only kube-proxy watches this Node, so it must stay
+	oldNodes := []string{"node-2", "node-3"}
 	onPods(t, func(s *suite) {
+		defer func() { _ = s.Kubectl(t.Context(), "delete", "storageclass", "pinned", "--ignore-not-found") }() // the cluster may be kept
 		s.step("install the operator", s.Install)
 		s.step("a quorum forms on the old nodes", func(ctx context.Context) (string, error) {
-			if err := s.Kubectl(ctx, "cordon", newNode); err != nil {
+			if err := errors.Join(s.apply(ctx, localDisks), s.Kubectl(ctx, "cordon", newNode)); err != nil {
 				return "", err
 			}
 			return s.FormInHaste(ctx)
@@ -83,8 +95,9 @@ func (s *suite) retireNode(ctx context.Context, node string) (string, error) {
 				return "", err
 			}
 		}
-		if !deleted || !apimeta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionReady) {
-			return "the drain, and Ready: " + scenario.Describe(mq), nil
+		// The drain may also have evicted the operator, so Ready counts only after its advice.
+		if !deleted || len(followed) == 0 || ready.Status != metav1.ConditionTrue {
+			return "the drain, a PVC to delete, and Ready: " + scenario.Describe(mq), nil
 		}
 		return "", nil
 	})

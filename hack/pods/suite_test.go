@@ -34,8 +34,16 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 	}
-	os.Exit(m.Run())
+	code := m.Run()
+	if selection := flag.Lookup("test.run").Value.String(); code == 0 && selection != "" && !reachedPods {
+		fmt.Fprintf(os.Stderr, "%s has selected no test on Pods. List them with: go test -tags=e2e -list . ./hack/pods\n", selection)
+		code = 1
+	}
+	os.Exit(code)
 }
+
+// The tests run one at a time.
+var reachedPods, interrupted bool
 
 // suite is one test's run.
 type suite struct {
@@ -47,6 +55,7 @@ type suite struct {
 // second time there. Nothing can be downloaded in that network: needs names what hack/pods/prepare must build or install first.
 func onPods(t *testing.T, steps func(*suite), needs ...string) {
 	t.Helper()
+	reachedPods = true
 	image := os.Getenv(imageVariable)
 	if image == "" {
 		repeatInCluster(t, needs)
@@ -84,6 +93,9 @@ func repeatInCluster(t *testing.T, needs []string) {
 	if os.Geteuid() != 0 {
 		need.Missing(t, "real Pods need root on Linux")
 	}
+	if interrupted {
+		t.Skip("an earlier test was interrupted")
+	}
 	running := exec.Command("hack/localkube/run", "true").Run() == nil
 	if !running && !*keep {
 		t.Cleanup(func() {
@@ -112,6 +124,7 @@ func repeatInCluster(t *testing.T, needs []string) {
 	command := exec.CommandContext(ctx, "hack/pods/prepare", args...)
 	command.Stdout, command.Stderr = os.Stdout, os.Stderr
 	err = command.Run()
+	interrupted = ctx.Err() != nil
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		t.Fatal("the test needs more time than go test allows: pass -timeout=0")
 	}

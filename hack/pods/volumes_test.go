@@ -42,7 +42,7 @@ func TestVolumes(t *testing.T) {
 const (
 	staticClass   = "demo-static"
 	staticStorage = "storage: {storageClassName: " + staticClass + "}"
-	staticDir     = "/var/lib/localkube/static"
+	staticDir     = "static"
 	staticPV      = `
 {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: %[1]s}, provisioner: kubernetes.io/no-provisioner,
  volumeBindingMode: WaitForFirstConsumer}
@@ -78,7 +78,7 @@ func (s *suite) addStaticVolumes(ctx context.Context, mode os.FileMode, nodes ..
 	manifests := []string{"---"}
 	for i, node := range nodes {
 		name := fmt.Sprintf("%s-%d", node, i)
-		dir := filepath.Join(staticDir, name)
+		dir := clusterPath(staticDir, name)
 		if err := errors.Join(os.MkdirAll(dir, 0o750), os.Chmod(dir, mode)); err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (s *suite) removeStaticVolumes(ctx context.Context) error {
 	if err := s.deleteNamespace(ctx); err != nil {
 		return err
 	}
-	return errors.Join(s.Kubectl(ctx, "delete", "pv", "--selector=demo=static"), os.RemoveAll(staticDir))
+	return errors.Join(s.Kubectl(ctx, "delete", "pv", "--selector=demo=static"), os.RemoveAll(clusterPath(staticDir)))
 }
 
 // setRoom sets how many members fit on a node, as an extended resource that each of them requests.
@@ -149,7 +149,7 @@ func (s *suite) scarceVolumes(ctx context.Context) (string, error) {
 	if err := s.awaitMessage(ctx, "NOT_WRITABLE"); err != nil {
 		return "", err
 	}
-	if err := os.Chmod(filepath.Join(staticDir, "node-1-0"), 0o777); err != nil { // members run as another user
+	if err := os.Chmod(clusterPath(staticDir, "node-1-0"), 0o777); err != nil { // members run as another user
 		return "", err
 	}
 	if err := s.awaitFormatted(ctx); err != nil {
@@ -194,7 +194,7 @@ func (s *suite) wrongClass(ctx context.Context) (string, error) {
 // awaitFormatted waits until one of the static volumes is formatted.
 func (s *suite) awaitFormatted(ctx context.Context) error {
 	return s.Wait(ctx, 3*time.Minute, func(ctx context.Context) (string, error) {
-		formatted, err := filepath.Glob(filepath.Join(staticDir, "*", "meta.properties"))
+		formatted, err := filepath.Glob(clusterPath(staticDir, "*", "meta.properties"))
 		if err != nil || len(formatted) > 0 {
 			return "", err
 		}

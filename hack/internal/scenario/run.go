@@ -123,6 +123,9 @@ func (r *Run) Printf(format string, args ...any) {
 // quiet is how long wait stays silent before it prints what it is waiting for.
 const quiet = 5 * time.Second
 
+// ErrViolated marks an error that ends Wait at once, because it must not occur even briefly.
+var ErrViolated = errors.New("violated")
+
 // Wait polls done four times a second until it succeeds. done returns what is still missing, which
 // becomes the error at the timeout.
 func (r *Run) Wait(ctx context.Context, patience time.Duration, done func(context.Context) (missing string, err error)) error {
@@ -138,6 +141,8 @@ func (r *Run) Wait(ctx context.Context, patience time.Duration, done func(contex
 			return nil
 		case err == nil:
 			missing = now
+		case errors.Is(err, ErrViolated):
+			return err
 		case ctx.Err() == nil:
 			missing = err.Error() // the API server may fail temporarily
 		}

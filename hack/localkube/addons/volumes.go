@@ -67,6 +67,10 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 	if err := os.Chmod(path, 0o777); err != nil { //nolint:gosec // pods run as any user
 		return err
 	}
+	var affinity *corev1.VolumeNodeAffinity
+	if class.Parameters["pinned"] == "true" {
+		affinity = onlyOn(claim.Annotations[selectedNode])
+	}
 	err := v.Create(ctx, &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{provisionedBy: provisioner}},
 		Spec: corev1.PersistentVolumeSpec{
@@ -79,12 +83,20 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 				Name: claim.Name, UID: claim.UID,
 			},
 			PersistentVolumeSource: corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}},
+			NodeAffinity:           affinity,
 		},
 	})
 	if apierrors.IsAlreadyExists(err) {
 		return nil // the volume controller has not bound it yet
 	}
 	return err
+}
+
+// onlyOn returns the affinity of a local disk, which no other node can mount.
+func onlyOn(node string) *corev1.VolumeNodeAffinity {
+	hostname := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}
+	term := corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{hostname}}
+	return &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}
 }
 
 // remove deletes one of this provisioner's volumes, including its data, once its PVC is gone.
