@@ -221,6 +221,10 @@ HISTORIES ?= 100000
 histories: ## Run the operator's planner through HISTORIES=n random fault sequences with seeds starting at FROM=n, and check that injected bugs are found
 	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'Histories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES) $(if $(FROM),-first-history=$(FROM))
 
+.PHONY: test-tenants
+test-tenants: ## Run the operator beside 80 hostile quorums, and check that it fits its default memory limit
+	$(WITH_ENVTEST) $(GO_TEST) -tags=$(TEST_TAGS) -count=1 -timeout=1h -v . -run OneTeam -large 80
+
 FUZZTIME ?= 30s
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME=30s

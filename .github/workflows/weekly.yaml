@@ -13,7 +13,7 @@ jobs:
         include:
         - {phases: sim-seeds sim-handoff, root: false}
         - {phases: sim-nightly fuzz, root: false}
-        - {phases: histories, root: false}
+        - {phases: histories tenants, root: false}
         - {phases: vulncheck, root: false}
         - {phases: interop-versions, root: false}
         - {phases: e2e-rot interop-silence, root: true}

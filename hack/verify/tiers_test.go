@@ -155,3 +155,12 @@ func TestEachChangeCompilesEveryBuildTag(t *testing.T) {
 		})
 	}
 }
+
+func TestTheReleaseTierUpgradesFromEveryRelease(t *testing.T) {
+	tested := fileText(t, "hack/pods/upgrade_test.go")
+	for _, release := range submatches(t, `(?m)^## (\d+\.\d+\.\d+)$`, fileText(t, "CHANGELOG.md"))[1:] { // the first is this one
+		if !strings.Contains(tested, `{version: "`+release[1]+`"`) {
+			t.Errorf("add release %s to hack/pods/upgrade_test.go", release[1])
+		}
+	}
+}

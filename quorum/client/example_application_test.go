@@ -23,7 +23,7 @@ func ExampleLoad() {
 	if err != nil {
 		log.Panic(err)
 	}
-	table, err := c.OpenTable(ctx, nil, client.TableOptions{Prefix: "flags/"}) // nil: the Secret's addresses
+	table, err := c.OpenTable(ctx, nil, client.TableOptions{Prefix: "flags/", KeepTrying: true}) // nil: the Secret's addresses
 	if err != nil {
 		log.Panic(err)
 	}
