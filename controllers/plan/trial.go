@@ -174,8 +174,11 @@ func (o Observation) updatedVoterLeads() bool {
 
 // withoutWayBack returns the outdated followers without the last voter on the stable revision, if another voter
 // can go first. That matters when a user corrects a bad revision with a third one: the voter that the
-// trial keeps should run the revision that is known to work.
+// trial keeps should run the revision that is known to work. A revert has no trial, and keeps no voter.
 func withoutWayBack(o Observation, followers []member, outdatedLeader *member) []member {
+	if reverting(o) {
+		return followers
+	}
 	stable := stableRevision(o)
 	onStable := slices.DeleteFunc(oldVoters(o), func(m member) bool { return m.pod.Revision != stable })
 	if len(onStable) != 1 || !o.contributes(onStable[0]) || !onStable[0].pod.Ready {

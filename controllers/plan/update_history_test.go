@@ -34,6 +34,15 @@ func TestUpdateHistories(t *testing.T) {
 		reasons[v1alpha1.ReasonLeaderTrial], reasons[v1alpha1.ReasonLeaderTrialInterrupted], reasons[handingBack])
 }
 
+// In these histories a late revert interrupts a third revision, or is itself interrupted by one.
+func TestUpdateHistoriesThatOnceFailed(t *testing.T) {
+	for _, seed := range []uint64{1453, 2473, 4061, 4484, 5232} {
+		if failure := playUpdates(seed, Next, map[string]int{}); failure != "" {
+			t.Errorf("-first-history=%d -histories=1: %s", seed, failure)
+		}
+	}
+}
+
 // handingBack counts the first steps of reverts among the reasons.
 const handingBack = "handing back"
 

@@ -15,6 +15,7 @@ type updateState struct {
 	previous string // the one before, unless a revert has left it
 	leader   int32  // in the last reconcile
 	epoch    int32
+	ran      map[int32]string // the revision of each voter's latest Pod
 
 	revision         string // the wanted revision, to which the next fields refer
 	trialSeen        bool   // a step has reported the trial, and its leader has not been evicted since
@@ -62,13 +63,19 @@ func (m *model) checkUpdate(o Observation, s Step) {
 	if statusLost := o.Memory.Revision == ""; statusLost {
 		*u = updateState{}
 	}
+	if u.ran == nil {
+		u.ran = map[int32]string{}
+	}
 	if u.revision != m.revision || len(old) == 0 {
-		*u = updateState{stable: u.stable, previous: u.previous, leader: u.leader, epoch: u.epoch, revision: m.revision}
+		*u = updateState{stable: u.stable, previous: u.previous, leader: u.leader, epoch: u.epoch, ran: u.ran, revision: m.revision}
 	}
 	m.watchLeader(o, old)
 	u.trialSeen = (u.trialSeen && len(old) == 1 && !u.leaderEvicted) || s.Reason == v1alpha1.ReasonLeaderTrial
 	for _, e := range m.voters() {
-		if p := m.pods[e.id]; p != nil && p.Revision == u.previous && u.stable == m.revision && len(old) == 0 {
+		if p := m.pods[e.id]; p != nil {
+			u.ran[e.id] = p.Revision
+		}
+		if u.ran[e.id] == u.previous && u.stable == m.revision && len(old) == 0 {
 			u.previous = "" // the last voter that a late revert had reached is being restarted
 		}
 	}
