@@ -34,9 +34,10 @@ func TestUpdateHistories(t *testing.T) {
 		reasons[v1alpha1.ReasonLeaderTrial], reasons[v1alpha1.ReasonLeaderTrialInterrupted], reasons[handingBack])
 }
 
-// In these histories a late revert interrupts a third revision, or is itself interrupted by one.
+// In these histories a late revert interrupts a third revision, or is itself interrupted by one. From the sixth on, two elections
+// pass between two reconciles after an eviction.
 func TestUpdateHistoriesThatOnceFailed(t *testing.T) {
-	for _, seed := range []uint64{1453, 2473, 4061, 4484, 5232} {
+	for _, seed := range []uint64{1453, 2473, 4061, 4484, 5232, 11011, 21601, 23147} {
 		if failure := playUpdates(seed, Next, map[string]int{}); failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", seed, failure)
 		}

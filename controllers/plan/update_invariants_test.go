@@ -20,6 +20,7 @@ type updateState struct {
 	revision         string // the wanted revision, to which the next fields refer
 	trialSeen        bool   // a step has reported the trial, and its leader has not been evicted since
 	leaderEvicted    bool   // and no updated voter has led since
+	evictedEpoch     int32  // that leader's
 	handoffRequested bool
 	handedBack       bool // a voter on the wanted revision has led since that request
 }
@@ -102,7 +103,10 @@ func (m *model) checkUpdate(o Observation, s Step) {
 func (m *model) watchLeader(o Observation, old []int32) {
 	u := &m.update
 	if p := m.pods[u.leader]; p != nil && p.Evicted && p.Revision == m.revision && m.epoch <= u.epoch+1 {
-		u.leaderEvicted = true
+		u.leaderEvicted, u.evictedEpoch = true, u.epoch
+	}
+	if m.epoch > u.evictedEpoch+1 { // a later election has another cause
+		u.leaderEvicted = false
 	}
 	if h := o.justHandedOff(); h != nil && m.pods[h.To] != nil && m.pods[h.To].Revision == m.revision {
 		u.handedBack = u.handoffRequested
