@@ -36,6 +36,10 @@ import (
 // DefaultWorkers is the default number of quorums that are reconciled concurrently.
 const DefaultWorkers = 16
 
+// cacheSyncTimeout is how long the operator may take to read all objects at its start. With the default of two minutes, one team's
+// large objects could make it exit at every start. A watch that fails is reported meanwhile.
+const cacheSyncTimeout = 30 * time.Minute
+
 // MetadataQuorumReconciler reconciles MetadataQuorum resources.
 type MetadataQuorumReconciler struct {
 	client.Client               // cached reads, and writes
@@ -300,6 +304,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		WatchesRawSource(source.Func(r.startPoller)).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: workers,
+			CacheSyncTimeout:        cacheSyncTimeout,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
 				minBackOff, cmp.Or(r.MaxPoll, maxBackOff)),
 		}).
