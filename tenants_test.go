@@ -151,7 +151,7 @@ func TestOneTeamCannotStopTheOperator(t *testing.T) {
 
 func (c *cluster) storeLargeObjects() {
 	text := func(bytes int) string { return strconv.Quote(strings.Repeat("x", bytes)) }
-	c.create("MetadataQuorum", "hostile/cluttered", `"spec": {"voters": {"replicas": 1}}`) // it has no leader, so its recoveries are listed
+	c.create("MetadataQuorum", "hostile/cluttered", `"spec": {"voters": {"replicas": 1}}`)
 	label := map[string]string{v1alpha1.LabelQuorum: "cluttered"}
 	for i := range *largeObjects {
 		name := fmt.Sprint("hostile/large-", i)
@@ -163,7 +163,8 @@ func (c *cluster) storeLargeObjects() {
 		revision.SetLabels(label)
 		c.store(revision, `"revision": 1, "data": {"a": `+text(1_400_000)+`}`)
 		for j := range 3 {
-			recovery := object("QuorumRecovery", fmt.Sprint(name, "-", j))
+			// The operator lists these while careless/template has no leader.
+			recovery := object("QuorumRecovery", fmt.Sprint("careless/large-", i, "-", j))
 			recovery.SetAnnotations(map[string]string{"a": text(250_000)})
 			c.store(recovery, `"spec": {"quorumName": "cluttered"}`)
 		}

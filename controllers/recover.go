@@ -3,8 +3,10 @@ package controllers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -33,21 +35,16 @@ func survivorsOf(answers []*status.Member) []plan.Survivor {
 }
 
 // observeRecoveries lists the quorum's QuorumRecoveries. They are not watched, because the operator
-// must also run without that CRD. They are listed only while the quorum has no leader or a recovery is
+// must also run without that CRD. They are listed only while a quorum that has formed has no leader or a recovery is
 // in progress, and once afterwards.
 func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *scope) error {
 	marked := slices.IndexFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Recovery != nil })
 	served := meta.IsStatusConditionTrue(s.mq.Status.Conditions, v1alpha1.ConditionQuorumAvailable)
-	if s.obs.Identity == nil || marked < 0 && served && plan.LeaderConfirmed(s.obs) {
+	formed := s.obs.Identity != nil && s.obs.Identity.Sealed
+	if !formed || (marked < 0 && served && plan.LeaderConfirmed(s.obs)) {
 		return nil
 	}
-	list, err := listInPages[v1alpha1.QuorumRecoveryList](ctx, r.APIReader, func(obj client.Object) client.Object {
-		if q := obj.(*v1alpha1.QuorumRecovery); q.Spec.QuorumName != s.mq.Name || q.DeletionTimestamp != nil {
-			return nil
-		}
-		slim(obj)
-		return obj
-	}, client.InNamespace(s.mq.Namespace))
+	list, err := r.listRecoveries(ctx, s.mq)
 	switch {
 	case meta.IsNoMatchError(err) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err):
 		return nil // the CRD or the RBAC permission is missing
@@ -72,6 +69,33 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 		}
 	}
 	return nil
+}
+
+// listTurnTimeout is how long a worker waits for another one that lists the recoveries of the same namespace.
+const listTurnTimeout = 2 * time.Second
+
+var errListBusy = errors.New("the list for another quorum takes long: delete the namespace's QuorumRecoveries that are no longer needed")
+
+// listRecoveries returns a quorum's recoveries. It has to read all those of the namespace, so one worker does that at a time.
+// Otherwise a team with large recoveries and many quorums would occupy all workers.
+func (r *MetadataQuorumReconciler) listRecoveries(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*v1alpha1.QuorumRecoveryList, error) {
+	stored, _ := r.listing.LoadOrStore(mq.Namespace, make(chan struct{}, 1))
+	turn := stored.(chan struct{})
+	waiting, cancel := context.WithTimeout(ctx, listTurnTimeout)
+	defer cancel()
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-waiting.Done():
+		return nil, errListBusy
+	}
+	return listInPages[v1alpha1.QuorumRecoveryList](ctx, r.APIReader, func(obj client.Object) client.Object {
+		if q := obj.(*v1alpha1.QuorumRecovery); q.Spec.QuorumName != mq.Name || q.DeletionTimestamp != nil {
+			return nil
+		}
+		slim(obj)
+		return obj
+	}, client.InNamespace(mq.Namespace))
 }
 
 func complete(q *v1alpha1.QuorumRecovery) bool {
