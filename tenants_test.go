@@ -351,7 +351,7 @@ func (c *cluster) awaitReason(key, reason, text string) {
 
 func (c *cluster) await(what string, done func() bool) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute+time.Duration(*largeObjects)*5*time.Second)
+	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
 	defer cancel()
 	for ; !done(); time.Sleep(200 * time.Millisecond) {
 		if ctx.Err() != nil {

@@ -61,9 +61,8 @@ type MetadataQuorumReconciler struct {
 	MaxPoll time.Duration
 
 	// In-memory caches. The maps are keyed by the quorum's namespace and name, unless noted.
-	acted sync.Map // when the operator last acted; removed once the informer cache shows the writes
-	// listing has a semaphore for each namespace, for listRecoveries.
-	listing       sync.Map
+	acted         sync.Map // when the operator last acted; removed once the informer cache shows the writes
+	listing       sync.Map // the semaphore of listRecoveries, keyed by namespace
 	corruptions   sync.Map // the corruption findings that an event has reported, keyed by corruptionKey
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
 	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind

@@ -94,7 +94,7 @@ func repeatInCluster(t *testing.T, needs []string) {
 		need.Missing(t, "real Pods need root on Linux")
 	}
 	if interrupted {
-		t.Skip("an earlier test was interrupted")
+		t.Fatal("not run, because an earlier test was interrupted")
 	}
 	running := exec.Command("hack/localkube/run", "true").Run() == nil
 	if !running && !*keep {
