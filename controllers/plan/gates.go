@@ -256,7 +256,8 @@ func settled(o Observation, m member) Finding {
 	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 {
 		return Finding{
 			Subject: subject, Reason: v1alpha1.ReasonSettling, Again: left,
-			Message: fmt.Sprintf("member %d has been ready and caught up for less than %s (rollout.minReadySeconds)", m.id, o.Want.MinReady),
+			Message: fmt.Sprintf("member %d has been ready and caught up for less than %s (rollout.minReadySeconds); the wait ends at %s",
+				m.id, o.Want.MinReady, clock(p.ReadySince.Add(o.Want.MinReady))),
 		}
 	}
 	return Finding{}

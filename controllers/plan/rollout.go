@@ -146,8 +146,8 @@ func gateSteady(o Observation, p *Pod, then string) Finding {
 	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
 		return Finding{
 			Reason: v1alpha1.ReasonSettling, Stalled: p.Restarts >= 3, Again: need - up,
-			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s", p.Name, p.Restarts,
-				parenthesis(p.Detail), then, need),
+			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s, at %s", p.Name, p.Restarts,
+				parenthesis(p.Detail), then, need, clock(p.Started.Add(need))),
 		}
 	}
 	return Finding{}
@@ -224,7 +224,7 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %d, a follower", next.id), true)
 	}
 	if !o.longBehind(next) {
-		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d has not caught up with the leader yet; it is restarted anyway after %s",
+		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d has not caught up with the leader yet; it is restarted anyway once it has been behind for %s",
 			next.id, silentAfter)
 	}
 	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which is not catching up", next.id), false)

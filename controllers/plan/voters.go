@@ -172,7 +172,10 @@ func leaversGo(o Observation) (Step, bool) {
 			if o.onLostNode(&p) {
 				return refused(p.stuckTerminating())
 			}
-			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod is deleted after %s", p.NodeID, leaverGrace)
+			if c := o.claim(p.Claim); c != nil && c.Parked && !p.Terminating {
+				return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod is deleted at %s", p.NodeID, clock(c.ParkedAt.Add(leaverGrace)))
+			}
+			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; waiting until its Pod is gone", p.NodeID)
 		}
 	}
 	return Step{}, false
