@@ -24,6 +24,7 @@ const (
 // StandBy makes c a standby until its next request, and reports whether the server has room for that. A standby has no idle
 // timeout. Only Handle may call it.
 func (c *Conn) StandBy() bool {
+	c.refund() // a plaintext connection has had no ClientHello to mark it
 	s := c.of
 	hasMemory := s.memoryUse() < standbyMemoryShare
 	hasRoom := func(open, limit int) bool {

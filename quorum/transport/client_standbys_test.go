@@ -113,6 +113,37 @@ func TestHandshakesOfStandbysComeLast(t *testing.T) {
 	})
 }
 
+func TestStandbysDoNotUseUpTheRateOfNewConnections(t *testing.T) {
+	const rate = 10
+	t.Run("plaintext", func(t *testing.T) {
+		s := &Server{Limits: Limits{AcceptRate: rate}, Handle: answerStandbys}
+		inBubble(t, s, func(t *testing.T, dial func(string) net.Conn) {
+			began := time.Now()
+			for range 10 * rate {
+				standBy(t, dial("10.0.0.1"), true)
+			}
+			if err := exchange(dial("10.0.0.2"), "write"); err != nil || time.Since(began) > time.Second {
+				t.Errorf("a writer got its response after %v, with the error %v", time.Since(began), err)
+			}
+		})
+	})
+	t.Run("TLS", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s := startSlowServer(t, 1000)
+			plain := s.client
+			s.client = plain.Clone()
+			s.client.NextProtos = []string{wire.StandbyProtocol}
+			hello := s.hello()
+			s.client = plain
+			for range 4 * s.Limits.AcceptRate { // at that rate, the last would be accepted after three seconds
+				_, _ = s.dial(s.newHost()).Write(hello)
+			}
+			s.mustLogIn(s.newHost(), 2*time.Second)
+			s.clients.Wait()
+		})
+	})
+}
+
 // The race detector checks that Enter does not read the mark without the mutex.
 func TestClientHelloThatArrivesDuringAnEvictionChangesNothing(t *testing.T) {
 	refusals := 0

@@ -143,6 +143,7 @@ type Conn struct {
 	unsentLimit int // see limitUnsent; belongs to the writer goroutine
 
 	pending *Pending // nil if the Server has no Unauthenticated
+	refund  func()   // stops counting the connection against Limits.AcceptRate; only the first call has an effect
 	standby bool     // see StandBy; belongs to the reader goroutine
 
 	protected, expendable atomic.Bool // see Protect and SetExpendable
@@ -232,6 +233,13 @@ func (s *Server) countAccepted() time.Duration {
 	return s.pace.take(time.Now())
 }
 
+// refundAccepted undoes one call of countAccepted.
+func (s *Server) refundAccepted() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pace.refund()
+}
+
 func (s *Server) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -257,6 +265,10 @@ func (s *Server) add(conn net.Conn, ip netip.Addr, pending *Pending) {
 		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, socket: nonblockingConn{Conn: conn}, ip: ip,
 		queue:  queue{slots: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
 		closed: ctx.Done(), cancel: cancel, pending: pending,
+	}
+	c.refund = sync.OnceFunc(s.refundAccepted)
+	if pending != nil {
+		pending.onStandby = c.refund
 	}
 	c.quiet.Store(time.Now().UnixNano())
 	s.conns[c] = struct{}{}
@@ -304,15 +316,13 @@ func (s *Server) serve(ctx context.Context, c *Conn) {
 	c.close(errClosing)
 	reading.Wait()
 	c.discardRequests()
-	excused := c.pending.isExcused()
+	if c.pending.isExcused() {
+		c.refund() // no limit on its address applies to this connection, so such connections could otherwise use up the rate of all
+	}
 
 	s.mu.Lock()
 	s.forget(c)
 	delete(s.standbys, c)
-	if excused {
-		// No limit on its address applies to this connection, so such connections could otherwise use up the rate of all.
-		s.pace.refund()
-	}
 	s.mu.Unlock()
 	if s.Closed != nil {
 		s.Closed(c, c.why)

@@ -88,6 +88,9 @@ func (p *Pending) markStandby() {
 	if p == nil {
 		return
 	}
+	if p.onStandby != nil {
+		p.onStandby()
+	}
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
 	p.standby = true

@@ -52,6 +52,7 @@ type Pending struct {
 	conn      net.Conn
 	from      *source
 	ended     chan struct{} // closed when the connection no longer counts
+	onStandby func()        // if set, markStandby calls it
 	turnBegan time.Time     // belongs to the goroutine that has the turn
 
 	// These fields are guarded by the mutex of the Unauthenticated.
