@@ -189,7 +189,7 @@ func (s *Service) awaitRead(read replica.Read) (replica.ReadResult, bool) {
 // from a snapshot, which may lack a tombstone.
 func (s *Service) keysInLog(records *replica.Range, offset int64) (keyfilter.Keys, bool) {
 	var keys keyfilter.Keys
-	err := s.scheduler.ReadRecent(records.Size(), func(reader replica.Reader) error {
+	err := s.scheduler.Decode(offset, records.Size(), s.member.Now().Add(maxQueueWait), func(reader replica.Reader) error {
 		buf := scanBuffers.Get().(*[]byte)
 		defer scanBuffers.Put(buf)
 		raw, err := reader.Read(records, *buf)

@@ -5,8 +5,8 @@
 //
 //   - [Ticket.Read] is for a read whose result is sent as it is. Unless the response is small, the ticket must first get a
 //     turn on the network. A response that waits for its turn holds no memory, and has cost no read.
-//   - [Scheduler.Decode] is for old records that a scan for a prefix must decode. It waits for CPU time, as [Scheduler.Search] does.
-//   - [Scheduler.ReadRecent] is for what was just committed, and does not wait for either of the above.
+//   - [Scheduler.Decode] is for records that a scan for a prefix must decode. Unless they were just committed, it waits for CPU
+//     time, as [Scheduler.Search] does.
 //
 // Voters never wait. The Scheduler only learns of their large responses, so that it can make room for them.
 //

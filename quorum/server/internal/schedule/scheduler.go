@@ -57,11 +57,6 @@ func (s *Scheduler) Observe(now raft.Instant, topicEnd int64, isVoter bool) {
 	s.isVoter.Store(isVoter)
 }
 
-// ReadRecent runs a read of about size bytes of records that were just committed.
-func (s *Scheduler) ReadRecent(size int, read func(replica.Reader) error) error {
-	return s.read(size, read)
-}
-
 // read runs a read under the semaphore for its size.
 func (s *Scheduler) read(size int, read func(replica.Reader) error) error {
 	semaphore := s.large
