@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
@@ -52,6 +53,34 @@ func (r *MetadataQuorumReconciler) ReportOutdatedCRDs(ctx context.Context, api r
 		}
 		return false, nil
 	})
+}
+
+// prunedWritePeriod is how often the operator tries again to store status fields that an outdated CRD has dropped.
+const prunedWritePeriod = 5 * time.Minute
+
+// prunedWrite is a status that the API server has stored only in part.
+type prunedWrite struct {
+	status          v1alpha1.MetadataQuorumStatus
+	resourceVersion string // of the stored object
+	at              time.Time
+}
+
+// notePruning remembers the status that was sent, if the stored one differs from it.
+func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, sent v1alpha1.MetadataQuorumStatus, now time.Time) {
+	if !equality.Semantic.DeepEqual(stored.Status, sent) {
+		r.pruned.Store(client.ObjectKeyFromObject(stored), prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now})
+	}
+}
+
+// writtenStatus returns a quorum's status together with the fields that were recently dropped from it. Without those, every
+// reconcile would find a difference, and write the whole object again.
+func (r *MetadataQuorumReconciler) writtenStatus(mq *v1alpha1.MetadataQuorum, now time.Time) v1alpha1.MetadataQuorumStatus {
+	remembered, _ := r.pruned.Load(client.ObjectKeyFromObject(mq))
+	last, found := remembered.(prunedWrite)
+	if found && last.resourceVersion == mq.ResourceVersion && now.Sub(last.at) < prunedWritePeriod {
+		return last.status
+	}
+	return mq.Status
 }
 
 // openAPISchema is the part of a schema that names fields.

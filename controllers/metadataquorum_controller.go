@@ -65,6 +65,7 @@ type MetadataQuorumReconciler struct {
 	listing       sync.Map // the semaphore of listRecoveries, keyed by namespace
 	corruptions   sync.Map // the corruption findings that an event has reported, keyed by corruptionKey
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
+	pruned        sync.Map // the last status write, if an outdated CRD has dropped some of its fields (a prunedWrite)
 	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
 	zones         nodeZones
 	retained      sync.Map // the retained PVs with the quorum's name (a retainedVolumes)
@@ -200,6 +201,7 @@ func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
 	r.poller.forget(key)
 	r.acted.Delete(key)
 	r.down.Delete(key)
+	r.pruned.Delete(key)
 	r.retained.Delete(key)
 	r.secrets.Delete(key)
 	r.unused.Delete(key)

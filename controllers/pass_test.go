@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
@@ -60,6 +62,51 @@ func TestOffsetsAloneAreNoWrite(t *testing.T) {
 	again, err := r.report(t.Context(), later, step, nil)
 	if want := 10 * time.Second; again != want || err != nil {
 		t.Errorf("report looks again after %s, %v, want %s: thirty seconds after the last write", again, err, want)
+	}
+}
+
+// outdatedCRD is a client that stores a status without the field bootstrap.
+type outdatedCRD struct {
+	client.Client
+	status prunedStatus
+}
+
+type prunedStatus struct {
+	client.SubResourceWriter
+	stored *v1alpha1.MetadataQuorum
+	writes int
+}
+
+func (c *outdatedCRD) Status() client.SubResourceWriter { return &c.status }
+
+func (s *prunedStatus) Update(_ context.Context, obj client.Object, _ ...client.SubResourceUpdateOption) error {
+	s.writes++
+	s.stored = obj.(*v1alpha1.MetadataQuorum)
+	s.stored.Status.Bootstrap = ""
+	return nil
+}
+
+func TestFieldsThatAnOutdatedCRDDropsAreRarelyWrittenAgain(t *testing.T) {
+	api := &outdatedCRD{status: prunedStatus{stored: appending(passTime, 100).mq}}
+	r := &MetadataQuorumReconciler{Client: api, Recorder: &events.FakeRecorder{}}
+	for _, c := range []struct {
+		after   time.Duration
+		message string
+		writes  int
+	}{
+		{after: 0, message: "first", writes: 1},
+		{after: time.Minute, message: "first", writes: 1},
+		{after: 2 * time.Minute, message: "second", writes: 2},
+		{after: 3 * time.Minute, message: "second", writes: 2},
+		{after: 2*time.Minute + prunedWritePeriod, message: "second", writes: 3}, // the CRD may be current by now
+	} {
+		s := appending(passTime.Add(c.after), 100)
+		s.mq = api.status.stored
+		s.obs.Memory = memoryOf(s.mq)
+		_, err := r.report(t.Context(), s, plan.Step{Reason: v1alpha1.ReasonUpToDate, Message: c.message}, nil)
+		if err != nil || api.status.writes != c.writes {
+			t.Fatalf("after %v: %d writes and the error %v, want %d and none", c.after, api.status.writes, err, c.writes)
+		}
 	}
 }
 

@@ -34,24 +34,25 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 	observeMetrics(s.mq, &next)
 	observeLifetime(s.mq, s.security)
 	r.announceCorruption(s)
-	old := &s.mq.Status
-	if equality.Semantic.DeepEqual(*old, next) {
+	written := r.writtenStatus(s.mq, s.obs.Now)
+	if equality.Semantic.DeepEqual(written, next) {
 		return 0, nil
 	}
 	left := quietPeriod - s.obs.Now.Sub(lastStatusWrite(s.mq))
 	// The offsets of Pods that stop for a hibernation cannot be observed again, so write those at once.
-	if left > 0 && !plan.MembersStop(s.obs) && equality.Semantic.DeepEqual(withoutOffsets(*old), withoutOffsets(next)) {
+	if left > 0 && !plan.MembersStop(s.obs) && equality.Semantic.DeepEqual(withoutOffsets(written), withoutOffsets(next)) {
 		return left, nil
 	}
 	mq := s.mq.DeepCopy()
 	// The cache strips the managed fields, so do not send them. The API server then keeps its own.
-	mq.Status, mq.ManagedFields = next, nil
+	mq.Status, mq.ManagedFields = *next.DeepCopy(), nil
 	if err := r.Status().Update(ctx, mq); apierrors.IsNotFound(err) {
 		return 0, nil // deleted meanwhile
 	} else if err != nil {
 		return 0, fmt.Errorf("write status: %w", err)
 	}
-	r.announce(s, old, &next)
+	r.notePruning(mq, next, s.obs.Now)
+	r.announce(s, &s.mq.Status, &next)
 	return 0, nil
 }
 
