@@ -62,7 +62,6 @@ type MetadataQuorumReconciler struct {
 
 	// In-memory caches. The maps are keyed by the quorum's namespace and name, unless noted.
 	acted         sync.Map // when the operator last acted; removed once the informer cache shows the writes
-	listing       sync.Map // the semaphore of listRecoveries, keyed by namespace
 	corruptions   sync.Map // the corruption findings that an event has reported, keyed by corruptionKey
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
 	pruned        sync.Map // the last status write, if an outdated CRD has dropped some of its fields (a prunedWrite)
@@ -70,6 +69,7 @@ type MetadataQuorumReconciler struct {
 	zones         nodeZones
 	retained      sync.Map // the retained PVs with the quorum's name (a retainedVolumes)
 	nodes         nodeList
+	recoveries    recoveryLists
 	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
 	unused        sync.Map // since when each of the quorum's pending PVCs has had no Pod (an unusedClaims)
 	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)

@@ -3,10 +3,8 @@ package controllers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -44,7 +42,7 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 	if !formed || (marked < 0 && served && plan.LeaderConfirmed(s.obs)) {
 		return nil
 	}
-	list, err := r.listRecoveries(ctx, s.mq)
+	all, err := r.recoveries.get(ctx, r.APIReader, s.mq.Namespace)
 	switch {
 	case meta.IsNoMatchError(err) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err):
 		return nil // the CRD or the RBAC permission is missing
@@ -52,7 +50,11 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 		return fmt.Errorf("list QuorumRecoveries: %w", err)
 	}
 	s.obs.Recoverable = true
-	s.recoveries = list.Items
+	for _, q := range all {
+		if q.Spec.QuorumName == s.mq.Name && q.DeletionTimestamp == nil {
+			s.recoveries = append(s.recoveries, q)
+		}
+	}
 	slices.SortFunc(s.recoveries, func(a, b v1alpha1.QuorumRecovery) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
@@ -69,33 +71,6 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 		}
 	}
 	return nil
-}
-
-// listTurnTimeout is how long a worker waits for another one that lists the recoveries of the same namespace.
-const listTurnTimeout = 2 * time.Second
-
-var errListBusy = errors.New("the list for another quorum takes long: delete the namespace's QuorumRecoveries that are no longer needed")
-
-// listRecoveries returns a quorum's recoveries. It has to read all those of the namespace, so one worker does that at a time.
-// Otherwise a team with large recoveries and many quorums would occupy all workers.
-func (r *MetadataQuorumReconciler) listRecoveries(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*v1alpha1.QuorumRecoveryList, error) {
-	stored, _ := r.listing.LoadOrStore(mq.Namespace, make(chan struct{}, 1))
-	turn := stored.(chan struct{})
-	waiting, cancel := context.WithTimeout(ctx, listTurnTimeout)
-	defer cancel()
-	select {
-	case turn <- struct{}{}:
-		defer func() { <-turn }()
-	case <-waiting.Done():
-		return nil, errListBusy
-	}
-	return listInPages[v1alpha1.QuorumRecoveryList](ctx, r.APIReader, func(obj client.Object) client.Object {
-		if q := obj.(*v1alpha1.QuorumRecovery); q.Spec.QuorumName != mq.Name || q.DeletionTimestamp != nil {
-			return nil
-		}
-		slim(obj)
-		return obj
-	}, client.InNamespace(mq.Namespace))
 }
 
 func complete(q *v1alpha1.QuorumRecovery) bool {
@@ -136,7 +111,9 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 		if equality.Semantic.DeepEqual(q.Status, next.Status) {
 			continue
 		}
-		if err := r.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
+		err := r.Status().Update(ctx, next)
+		r.recoveries.forget(q.Namespace)
+		if client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("write the status of QuorumRecovery %s: %w", q.Name, err)
 		}
 		if done {
