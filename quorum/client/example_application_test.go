@@ -39,7 +39,7 @@ func ExampleTable_Watch() {
 	defer quorum.stop()
 	ctx := context.Background()
 
-	table, err := new(client.Client).OpenTable(ctx, quorum.Client, client.TableOptions{Prefix: "flags/"})
+	table, err := new(client.Client).OpenTable(ctx, quorum.Client, client.TableOptions{Prefix: "flags/", KeepTrying: true})
 	if err != nil {
 		log.Panic(err)
 	}
@@ -49,7 +49,8 @@ func ExampleTable_Watch() {
 	}
 	for event, err := range table.Watch(ctx) {
 		if err != nil {
-			log.Panic(err) // the context has ended, or the table is closed or has failed
+			log.Print(err) // the loop ends by itself with the context, or when the table is closed
+			continue
 		}
 		switch event.Kind {
 		case client.EventPut:
