@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -193,15 +196,30 @@ func (s *worldQuorum) cutReadReplica() {
 }
 
 // trustingReader tails the topic. It stays at the member that it was sent to until that member returns
-// an error.
+// an error. Like Kafka's clients, it keeps its connections: a leader asks each one to refresh its metadata before the
+// first redirect, and serves it afterwards.
 type trustingReader struct {
 	at, offset atomic.Int64
+	conns      [3]net.Conn // by node id; nil if there is none
+}
+
+func (r *trustingReader) read(m *worldMember, rack string) (answer kmsg.FetchResponseTopicPartition, err error) {
+	if r.conns[m.ID] == nil {
+		if r.conns[m.ID], err = m.dialFrom(inspectorIP); err != nil {
+			return answer, err
+		}
+	}
+	if answer, err = readOn(r.conns[m.ID], r.offset.Load(), rack); err != nil {
+		_ = r.conns[m.ID].Close()
+		r.conns[m.ID] = nil
+	}
+	return answer, err
 }
 
 func (r *trustingReader) run(ctx context.Context, s *worldQuorum, rack string) {
 	for ; ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
 		at := r.at.Load()
-		switch answer, err := s.read(s.members[at], r.offset.Load(), rack); {
+		switch answer, err := r.read(s.members[at], rack); {
 		case err == nil && answer.PreferredReadReplica >= 0:
 			r.at.Store(int64(answer.PreferredReadReplica))
 		case err != nil || answer.ErrorCode != 0:

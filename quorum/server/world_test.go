@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	mathrand "math/rand/v2"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -423,7 +424,7 @@ func (w *world) checkIsolated() {
 				continue // it may have led for the first three seconds, or may still be waiting to format
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
-			answer, err := s.read(m, m.process.view.Load().TopicEnd, "")
+			answer, err := m.read(m.process.view.Load().TopicEnd)
 			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != m.ID {
 				w.errorf("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.isolatedSince), code, sentTo, err, leader)
 			}
@@ -529,14 +530,24 @@ func (s *worldQuorum) values(m *worldMember, end int64) map[int64]string {
 	return all
 }
 
-// read asks a member for records, as a consumer does.
-func (s *worldQuorum) read(m *worldMember, offset int64, rack string) (answer kmsg.FetchResponseTopicPartition, err error) {
+// read sends one Fetch on a new connection.
+func (m *worldMember) read(offset int64) (kmsg.FetchResponseTopicPartition, error) {
+	conn, err := m.dialFrom(inspectorIP)
+	if err != nil {
+		return kmsg.FetchResponseTopicPartition{}, err
+	}
+	defer conn.Close()
+	return readOn(conn, offset, "")
+}
+
+// readOn asks a member for records, as a consumer does.
+func readOn(conn net.Conn, offset int64, rack string) (answer kmsg.FetchResponseTopicPartition, err error) {
 	request, response := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	request.Version, request.MaxBytes, request.Rack = 12, 1000, rack
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.FetchOffset = 1000, -1, offset
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	if err := (&worldProducer{worldQuorum: s, ip: inspectorIP}).ask(m, request, response); err != nil {
+	if err := askOn(conn, request, response); err != nil {
 		return answer, err
 	}
 	return response.Topics[0].Partitions[0], nil
@@ -641,14 +652,21 @@ func (c *worldProducer) newProducer() int64 {
 // ask sends a request to a member's CLIENT listener by IP address, so redirects of names do not affect
 // it.
 func (c *worldProducer) ask(m *worldMember, request kmsg.Request, response kmsg.Response) error {
-	address := netip.AddrPortFrom(m.IP, clientsPort).String()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-	defer cancel()
-	conn, err := c.net.DialFrom(c.ip)(ctx, "tcp", address)
+	conn, err := m.dialFrom(c.ip)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	return askOn(conn, request, response)
+}
+
+func (m *worldMember) dialFrom(ip netip.Addr) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	return m.net.DialFrom(ip)(ctx, "tcp", netip.AddrPortFrom(m.IP, clientsPort).String())
+}
+
+func askOn(conn net.Conn, request kmsg.Request, response kmsg.Response) error {
 	_ = conn.SetDeadline(time.Now().Add(3 * time.Second))
 	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1)); err != nil {
 		return err
