@@ -1,9 +1,11 @@
 package filesync
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +43,18 @@ func TestTableThatCannotLoadIsReportedWithoutLosingReadiness(t *testing.T) {
 		if _, notReady := s.health.ready(); notReady != nil || status.Problem != c.err.Error() {
 			t.Errorf("%v: the status has the problem %q, and /readyz the error %v", c.err, status.Problem, notReady)
 		}
+	}
+}
+
+func TestOnlySomeSkippedKeysAreLogged(t *testing.T) {
+	var log strings.Builder
+	s := &syncer{Options: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}
+	skipped := map[string]error{}
+	for i := range 1000 {
+		skipped["f/../"+strconv.Itoa(i)] = errors.New("not a safe path")
+	}
+	s.logSkipped(skipped)
+	if lines := strings.Count(log.String(), "\n"); lines != 21 || !strings.Contains(log.String(), "keys=980") {
+		t.Errorf("got %d lines, want 20 keys and the number of the others:\n%s", lines, log.String())
 	}
 }

@@ -232,11 +232,7 @@ func differs(view, previous client.TableView) bool {
 // write makes the files show a view.
 func (s *syncer) write(view client.TableView) (Result, error) {
 	files, skipped, tooLarge := keyfiles.FromEntries(s.Prefix, view.List(s.Prefix))
-	for key, reason := range skipped {
-		if s.skipped[key] == nil {
-			s.Log.Warn("Skipped a key that no file can represent", "key", fmt.Sprintf("%.300s", key), "reason", reason)
-		}
-	}
+	s.logSkipped(skipped)
 	if tooLarge == nil {
 		s.skipped = skipped
 	}
@@ -270,6 +266,24 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 		s.Log.Info("Updated the files", "cluster", origin.ClusterID, "offset", origin.Offset, "files", result.Files)
 	}
 	return result, err
+}
+
+// logSkipped logs the keys that the last write did not skip. It names only a few, because a wrong import may have thousands.
+func (s *syncer) logSkipped(skipped map[string]error) {
+	const named = 20
+	count := 0
+	for key, reason := range skipped {
+		if s.skipped[key] != nil {
+			continue
+		}
+		count++
+		if count <= named {
+			s.Log.Warn("Skipped a key that no file can represent", "key", fmt.Sprintf("%.300s", key), "reason", reason)
+		}
+	}
+	if count > named {
+		s.Log.Warn("Skipped more keys that no file can represent", "keys", count-named)
+	}
 }
 
 // checkState returns why the files of a state must not replace the current ones.
