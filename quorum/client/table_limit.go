@@ -203,7 +203,8 @@ func (b *budget) concludeSurvey(end logOffset) (outcome, error) {
 		b.survivors.add(key)
 		if b.survivors.keyBytes > b.max {
 			b.forget()
-			return loadAgain, fmt.Errorf("%w: they alone take more than %d bytes of memory", ErrTooManyKeys, b.max)
+			return loadAgain, fmt.Errorf("%w: they alone take more than %d bytes of memory; delete keys, use a longer prefix, or raise TableOptions.MaxBytes",
+				ErrTooManyKeys, b.max)
 		}
 	}
 	b.survivors.finishPart(b.survey.last, end)
