@@ -39,13 +39,13 @@ func (l *recoveryLists) get(ctx context.Context, api client.Reader, namespace st
 		select {
 		case <-list.done:
 			return list.items, list.err
-		case <-time.After(listTurnTimeout):
+		case <-time.After(listTurnTimeout): //nolint:forbidigo // its tests run in virtual time
 			return nil, errListBusy
 		}
 	}
 	defer close(list.done)
 	expire := func() { l.byNamespace.CompareAndDelete(namespace, list) }
-	began := time.Now()
+	began := time.Now() //nolint:forbidigo // its tests run in virtual time
 	found, err := listInPages[v1alpha1.QuorumRecoveryList](ctx, api, func(obj client.Object) client.Object {
 		slim(obj)
 		return obj
@@ -56,7 +56,7 @@ func (l *recoveryLists) get(ctx context.Context, api client.Reader, namespace st
 		return nil, err
 	}
 	list.items = found.Items
-	time.AfterFunc(2*time.Since(began), expire)
+	time.AfterFunc(2*time.Since(began), expire) //nolint:forbidigo // its tests run in virtual time
 	return list.items, nil
 }
 
