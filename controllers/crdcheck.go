@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
@@ -67,9 +67,15 @@ type prunedWrite struct {
 
 // notePruning remembers the status that was sent, if the stored one differs from it.
 func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, sent v1alpha1.MetadataQuorumStatus, now time.Time) {
-	if !equality.Semantic.DeepEqual(stored.Status, sent) {
-		r.pruned.Store(client.ObjectKeyFromObject(stored), prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now})
+	key := client.ObjectKeyFromObject(stored)
+	// Compare the encoded forms, because encoding drops the fractions of a second from every time.
+	storedJSON, _ := json.Marshal(stored.Status) // both have just been encoded for the request
+	sentJSON, _ := json.Marshal(sent)
+	if bytes.Equal(storedJSON, sentJSON) {
+		r.pruned.Delete(key)
+		return
 	}
+	r.pruned.Store(key, prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now})
 }
 
 // writtenStatus returns a quorum's status together with the fields that were recently dropped from it. Without those, every
