@@ -69,7 +69,7 @@ type prunedWrite struct {
 func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, sent v1alpha1.MetadataQuorumStatus, now time.Time) {
 	key := client.ObjectKeyFromObject(stored)
 	// Compare the encoded forms, because encoding drops the fractions of a second from every time.
-	storedJSON, _ := json.Marshal(stored.Status) // both have just been encoded for the request
+	storedJSON, _ := json.Marshal(stored.Status) // a status has no value that JSON cannot encode
 	sentJSON, _ := json.Marshal(sent)
 	if bytes.Equal(storedJSON, sentJSON) {
 		r.pruned.Delete(key)
