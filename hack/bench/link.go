@@ -29,6 +29,7 @@ const (
 var (
 	aloneTime    = unit{"alone-ms", "large write alone, ms"}
 	largeTime    = unit{"large-ms", "large write, ms"}
+	secondAlone  = unit{"second-alone-ms", "second large write alone, ms"}
 	secondTime   = unit{"second-ms", "second large write, ms"}
 	smallAllowed = unit{"small-allowed-ms", "2 × idle p99 + the link's queue, ms"}
 	smallP99     = unit{"small-p99-ms", "small writes' p99, ms"}
@@ -43,7 +44,8 @@ func linkScenarios() []scenario {
 	counts := []row{show(allElections, atMost(0, cell{})), show(copies, atMost(1.1, cell{})), show(aloneTime)}
 	observers := slices.Concat(counts, []row{show(largeTime, atMost(1.1, alone)), show(wireTime), show(arrivalTime)})
 	tables := slices.Concat(counts, []row{
-		show(largeTime, atMost(1.5, alone), atMost(1, etcd)), show(secondTime, atMost(1.5, alone), atMost(1, etcd)),
+		show(largeTime, atMost(1.5, alone), atMost(1, etcd)),
+		show(secondAlone), show(secondTime, atMost(1.5, cell{unit: secondAlone}), atMost(1, etcd)),
 		show(smallAllowed), show(smallP99, atMost(1, cell{unit: smallAllowed})), show(wireTime), show(arrivalTime),
 	})
 	joiners := slices.Concat(counts, []row{show(largeTime), show(wireTime), show(arrivalTime, atMost(1.25, cell{unit: wireTime}))})
@@ -234,6 +236,9 @@ func (f fanOut) measure(ctx context.Context, l *limited) error {
 	const lastStamp = 1
 	idleUntil := now() + l.options.duration
 	l.figures[smallAllowed] = 2*l.smallWrites(ctx, func() bool { return now() > idleUntil }) + milliseconds(netlab.Queue)
+	if err := l.timeSecondWrites(ctx); err != nil {
+		return err
+	}
 
 	var complete atomic.Int64
 	watch := l.system.(sharedSystem).watchPrefixes(l.cluster, l.leads, 1, &traffic{})
@@ -265,6 +270,21 @@ func (f fanOut) measure(ctx context.Context, l *limited) error {
 		return fmt.Errorf("%d of %d readers have both values: %w", complete.Load(), f.tables, context.Cause(ctx))
 	}
 	return l.end(ctx, 2*(f.tables+voters-1))
+}
+
+// timeSecondWrites times a large write that follows another at once. It is slower even without readers, because the slower follower
+// is still receiving the first.
+func (l *limited) timeSecondWrites(ctx context.Context) error {
+	var took []float64
+	for range 3 {
+		l.put(ctx, largeBytes, 0)
+		took = append(took, l.put(ctx, largeBytes, 0))
+		if err := l.catchUp(ctx, l.members...); err != nil {
+			return err
+		}
+	}
+	l.figures[secondAlone] = quantile(took, 0.5)
+	return nil
 }
 
 // smallWrites writes until done, and returns the p99 of the writes.

@@ -84,7 +84,7 @@ func TestLimitedLinkCarriesOneCopyForEachReceiver(t *testing.T) {
 	}
 	defer log.Close()
 
-	began, sentBefore := time.Now(), sentBy(t, hosts)
+	began, sentBefore := time.Now(), sum(t, hosts, (*netlab.Host).Sent)
 	for i := range writes {
 		value := make([]byte, size)
 		_, _ = rand.Read(value)
@@ -94,14 +94,29 @@ func TestLimitedLinkCarriesOneCopyForEachReceiver(t *testing.T) {
 		}
 		t.Logf("e2e: large write %d on a limited link took %v", i+1, time.Since(start).Round(time.Millisecond))
 	}
+	// The followers' copies may overflow the link's queue. The others must not, or it drops the small responses too.
+	q.await("the followers to have the writes", func() bool {
+		end := leader.status()
+		return end != nil && !slices.ContainsFunc(q.members[:voters], func(p *process) bool {
+			s := p.status()
+			return s == nil || s.HighWatermark < end.HighWatermark
+		})
+	})
+	retransmittedBefore := sum(t, hosts, (*netlab.Host).Retransmitted)
 	q.await("the Tables to have the writes", func() bool {
 		return !slices.ContainsFunc(readers, func(table *client.Table) bool { return table.Status().Keys < writes })
 	})
 	q.await("the observers to have the writes", allCaughtUp)
-	copies := float64(sentBy(t, hosts)-sentBefore) / (writes * size * (voters - 1 + observers + tables))
+	copies := float64(sum(t, hosts, (*netlab.Host).Sent)-sentBefore) / (writes * size * (voters - 1 + observers + tables))
 	t.Logf("e2e: all receivers had them after %v, with %.2f copies each", time.Since(began).Round(time.Second), copies)
 	if _, after := q.settled(); after.Epoch != before.Epoch || copies > 1.1 {
 		t.Errorf("%d elections and %.2f copies for each receiver, want none and at most 1.1", after.Epoch-before.Epoch, copies)
+	}
+	const segments = writes * size * (observers + tables) / 1448
+	retransmitted := sum(t, hosts, (*netlab.Host).Retransmitted) - retransmittedBefore
+	t.Logf("e2e: the voters retransmitted %d of about %d segments to observers and Tables", retransmitted, segments)
+	if retransmitted > segments/20 {
+		t.Errorf("want at most %d retransmissions", segments/20)
 	}
 }
 
@@ -117,14 +132,14 @@ func (p *process) moveToHost(number int) *netlab.Host {
 	return h
 }
 
-func sentBy(t *testing.T, hosts []*netlab.Host) (total int64) {
+func sum(t *testing.T, hosts []*netlab.Host, counter func(*netlab.Host) (int64, error)) (total int64) {
 	t.Helper()
 	for _, h := range hosts {
-		bytes, err := h.Sent()
+		n, err := counter(h)
 		if err != nil {
 			t.Fatal(err)
 		}
-		total += bytes
+		total += n
 	}
 	return total
 }

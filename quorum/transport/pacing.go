@@ -4,21 +4,21 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"syscall"
 )
 
 // Pacing connects a response to the scheduler that has admitted it. The zero value leaves the response to the kernel.
 type Pacing struct {
 	// Yield, if set, is called before each part of the response is written, and may block. The kernel then buffers little of
-	// the response, so that a pause takes effect soon.
-	Yield func()
+	// the response, so that a pause takes effect soon. Yield returns the bytes per second that the link is known to carry, or 0
+	// if the response need not keep the link's queue short.
+	Yield func() (linkRate float64)
 	// Done is called once, when nearly all of the response has left the host, or the connection has failed.
 	Done func()
 }
 
 const (
-	yieldEvery = 128 << 10 // the bytes between two calls of Pacing.Yield
+	maxPart = 128 << 10 // the most bytes between two calls of Pacing.Yield
 	// unsentWhileYielding limits what the kernel holds back of a response that may pause. It does not limit the bytes in flight.
 	unsentWhileYielding = 64 << 10
 	unsentWhenDone      = 16 << 10
@@ -49,7 +49,11 @@ func (c *Conn) sendPaced(frame net.Buffers, s Section, p Pacing) error {
 		c.unsentLimit = unsentWhileYielding
 		c.limitUnsent(c.unsentLimit)
 	}
-	if err := c.send(frame, s, p.Yield); err != nil {
+	var nextPart partFunc
+	if p.Yield != nil {
+		nextPart = func(left int) int { return c.awaitPart(p, left) }
+	}
+	if err := c.send(frame, s, nextPart); err != nil {
 		return err
 	}
 	if m, ok := c.net.(memorySocket); ok {
@@ -65,6 +69,18 @@ func (c *Conn) sendPaced(frame net.Buffers, s Section, p Pacing) error {
 		return fmt.Errorf("wait for the kernel to send: %w", err)
 	}
 	return nil
+}
+
+// partFunc waits until some of the bytes that are left may be written, and returns how many.
+type partFunc func(left int) int
+
+func (c *Conn) awaitPart(p Pacing, left int) int {
+	linkRate := p.Yield()
+	part := min(left, maxPart)
+	if raw := c.rawSocket(); raw != nil && linkRate > 0 {
+		return awaitWindow(raw, linkRate, part)
+	}
+	return part
 }
 
 // limitUnsent makes writes block while the kernel holds back more than that many bytes. 0 restores the system's default.
@@ -89,20 +105,18 @@ func (c *Conn) rawSocket() syscall.RawConn {
 	return raw
 }
 
-// yielding is a writer that calls yield before each part.
-type yielding struct {
-	to    io.Writer
-	yield func()
+// inParts is a writer that asks nextPart how much it may write.
+type inParts struct {
+	to       io.Writer
+	nextPart partFunc
 }
 
-func (y yielding) Write(p []byte) (n int, err error) {
-	for part := range slices.Chunk(p, yieldEvery) {
-		y.yield()
-		written, err := y.to.Write(part)
+func (w inParts) Write(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		end := n + w.nextPart(len(p)-n)
+		var written int
+		written, err = w.to.Write(p[n:end])
 		n += written
-		if err != nil {
-			return n, err
-		}
 	}
-	return n, nil
+	return n, err
 }

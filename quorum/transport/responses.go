@@ -252,8 +252,8 @@ func responseSize(frame net.Buffers, s Section) int64 {
 }
 
 // send writes a response, including the file range s if that is not nil, and waits until the kernel
-// has accepted all of it. yield may be nil.
-func (c *Conn) send(frame net.Buffers, s Section, yield func()) error {
+// has accepted all of it. nextPart may be nil.
+func (c *Conn) send(frame net.Buffers, s Section, nextPart partFunc) error {
 	if s != nil {
 		defer s.Close()
 	}
@@ -264,8 +264,8 @@ func (c *Conn) send(frame net.Buffers, s Section, yield func()) error {
 	if c.TLS != nil {
 		to, write = draining{c}, gather
 	}
-	if yield != nil {
-		to = yielding{to: to, yield: yield}
+	if nextPart != nil {
+		to = inParts{to: to, nextPart: nextPart}
 	}
 	return write(to, frame, s)
 }

@@ -14,10 +14,10 @@ func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 	file, offset, size := s.Outer()
 	from, isFile := file.(syscall.Conn)
 	to, isTCP := conn.(*net.TCPConn)
-	yield, part := func() {}, size
-	if y, ok := conn.(yielding); ok {
-		to, isTCP = y.to.(*net.TCPConn)
-		yield, part = y.yield, yieldEvery
+	nextPart := func(left int) int { return left }
+	if paced, ok := conn.(inParts); ok {
+		to, isTCP = paced.to.(*net.TCPConn)
+		nextPart = paced.nextPart
 	}
 	if !isFile || !isTCP {
 		return io.Copy(conn, s)
@@ -53,8 +53,7 @@ func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 	err = in.Control(func(in uintptr) {
 		sendPart := func(out uintptr) bool { return send(out, in) }
 		for writing == nil && position == partEnd && position < offset+size {
-			yield() // outside Write, which would keep Close waiting
-			partEnd = min(position+part, offset+size)
+			partEnd += int64(nextPart(int(offset + size - position))) // outside Write, which would keep Close waiting
 			writing = out.Write(sendPart)
 		}
 	})

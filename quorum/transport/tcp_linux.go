@@ -49,6 +49,21 @@ func acknowledged(conn syscall.RawConn) (bytes int64) {
 	return bytes
 }
 
+// unacknowledged returns how many written bytes the peer has not acknowledged yet, whether or not they were sent.
+func unacknowledged(conn syscall.RawConn) (bytes int) {
+	_ = conn.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })
+	return bytes
+}
+
+func pathOf(conn syscall.RawConn) (p path) {
+	_ = conn.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			p = path{roundTrip: time.Duration(info.Min_rtt) * time.Microsecond, segment: int(info.Snd_mss)}
+		}
+	})
+	return p
+}
+
 // unsent returns how many written bytes the kernel has not sent yet.
 func unsent(conn syscall.RawConn) (bytes int) {
 	_ = conn.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD) })

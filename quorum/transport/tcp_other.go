@@ -19,6 +19,10 @@ func peerClosed(syscall.RawConn) bool { return false }
 
 func acknowledged(syscall.RawConn) int64 { return 0 }
 
+func unacknowledged(syscall.RawConn) int { return 0 }
+
+func pathOf(syscall.RawConn) path { return path{} }
+
 func unsent(syscall.RawConn) int { return 0 }
 
 func setUnsentLimit(syscall.RawConn, int) {}

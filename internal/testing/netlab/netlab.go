@@ -124,6 +124,22 @@ func (h *Host) Sent() (int64, error) {
 	return strconv.ParseInt(columns[sentColumn], 10, 64)
 }
 
+// Retransmitted returns how many TCP segments the host has sent again, including those that its own queue had dropped.
+func (h *Host) Retransmitted() (int64, error) {
+	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/snmp", h.holder.Process.Pid))
+	if err != nil {
+		return 0, err
+	}
+	// A line with the names is followed by one with the values.
+	_, rest, _ := strings.Cut(string(table), "\nTcp:")
+	names, rest, _ := strings.Cut(rest, "\nTcp:")
+	column, values := slices.Index(strings.Fields(names), "RetransSegs"), strings.Fields(rest)
+	if column < 0 || column >= len(values) {
+		return 0, fmt.Errorf("host %s does not count retransmissions", h.IP)
+	}
+	return strconv.ParseInt(values[column], 10, 64)
+}
+
 // Close takes the host off the bridge. Its namespace ends with its last process.
 func (h *Host) Close() {
 	// Closed sockets can keep the namespace alive for minutes, and it would go on answering at its address.

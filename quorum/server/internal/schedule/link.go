@@ -20,6 +20,7 @@ type link struct {
 	capacity   float64 // estimated bytes per second
 	recent     float64 // bytes per second at the last measurement
 	strained   bool    // that measurement found a long transfer in motion
+	busy       bool    // that measurement found any transfer
 	transfers  []*transfer
 	backlog    [lanes]int64 // the bytes that the transfers of each lane have left, without the slow ones
 	measuredAt raft.Instant
@@ -93,6 +94,15 @@ func (l *link) window() float64 {
 	return min(l.capacity, max(l.recent, assumed)) * overlap.Seconds()
 }
 
+// busyRate returns the capacity, or 0 until transfers have lasted into a measurement. Shorter ones cannot keep a queue full, and
+// say little about the capacity.
+func (l *link) busyRate() float64 {
+	if !l.busy {
+		return 0
+	}
+	return l.capacity
+}
+
 // add reserves the link for a response of about that size.
 func (l *link) add(in lane, size int) *transfer {
 	t := &transfer{lane: in}
@@ -162,7 +172,8 @@ func (l *link) measure(now raft.Instant) {
 	}
 	l.capacity = max(l.capacity, total)
 	l.recent, l.strained = total, moving > 0
-	if l.isIdle() {
+	l.busy = !l.isIdle()
+	if !l.busy {
 		l.recent = 0
 	}
 

@@ -136,3 +136,24 @@ func TestVotersShowThatTheRateHasDropped(t *testing.T) {
 		t.Errorf("the estimate is %.0f, and there is room: %t; want %d and no room", l.capacity, l.hasRoom(largeLane), rate)
 	}
 }
+
+func TestRateIsReportedOnlyWhileTransfersLast(t *testing.T) {
+	l := &link{capacity: initialCapacity}
+	var delivered int64
+	running := l.add(largeLane, responseSize)
+	l.begin(0, running, responseSize, func() int64 { return delivered })
+	if rate := l.busyRate(); rate != 0 {
+		t.Errorf("the rate before a measurement is %.0f, which would slow a short transfer on a fast link", rate)
+	}
+	delivered = 1_000_000
+	l.measure(raft.Instant(measureEvery))
+	if rate := l.busyRate(); rate != 10_000_000 {
+		t.Errorf("the rate is %.0f after 1 MB in 100 ms", rate)
+	}
+	delivered = responseSize
+	l.remove(running)
+	l.measure(raft.Instant(2 * measureEvery))
+	if rate := l.busyRate(); rate != 0 {
+		t.Errorf("the rate of an idle link is %.0f", rate)
+	}
+}

@@ -175,7 +175,7 @@ func (s *Scheduler) begin(t *transfer, conn *transport.Conn, size int) transport
 	s.link.begin(s.now(), t, size, conn.Delivered)
 	p := transport.Pacing{Done: func() { s.end(t) }}
 	if t.lane == largeLane {
-		p.Yield = func() { s.yield(t) }
+		p.Yield = func() float64 { return s.yield(t) }
 	}
 	return p
 }
@@ -184,13 +184,13 @@ func (s *Scheduler) begin(t *transfer, conn *transport.Conn, size int) transport
 // second of the shortest timeout of a released receiver.
 const yieldFor = 500 * time.Millisecond
 
-// yield pauses a transfer while the voters fill the link.
-func (s *Scheduler) yield(t *transfer) {
+// yield pauses a transfer while the voters fill the link. It returns the rate that transport.Pacing asks for.
+func (s *Scheduler) yield(t *transfer) (linkRate float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until := t.began.Add(yieldFor)
 	if !s.link.votersFillIt() || s.now() >= until {
-		return
+		return s.link.busyRate()
 	}
 	if s.relieved == nil {
 		s.relieved = make(chan struct{})
@@ -205,6 +205,7 @@ func (s *Scheduler) yield(t *transfer) {
 	}
 	s.mu.Lock()
 	t.yielding = false
+	return s.link.busyRate()
 }
 
 func (s *Scheduler) end(t *transfer) {

@@ -1,0 +1,42 @@
+package transport
+
+import (
+	"syscall"
+	"time"
+)
+
+// TCP fills the queue of a limited link until that drops packets. If it drops a small response of another connection, the kernel
+// waits at least 200 ms for each retry, and the queue is then still full. So a paced response keeps only as many bytes
+// unacknowledged as the link needs to stay busy.
+const (
+	// queueTarget is the time for which those bytes may wait in the link's queue.
+	queueTarget = 10 * time.Millisecond
+	// The window is at least minWindow, and at least minSegments, because a receiver delays its acknowledgement of a single segment.
+	minWindow   = 32 << 10
+	minSegments = 4
+	// maxWindowPoll is the last of the doubling waits for acknowledgements. After it the kernel does the waiting, with its deadline.
+	maxWindowPoll = 64 * time.Millisecond
+)
+
+// path is what the kernel knows about the way to a peer.
+type path struct {
+	roundTrip time.Duration // the shortest one that it has seen
+	segment   int           // bytes
+}
+
+// window returns the bytes that may be unacknowledged on a link that sends that many bytes per second. It covers two round trips,
+// so that too low a rate shows in the next measurement.
+func (p path) window(linkRate float64) int {
+	return max(int(linkRate*(2*p.roundTrip+queueTarget).Seconds()), minWindow, minSegments*p.segment)
+}
+
+// awaitWindow waits until some of the wanted bytes fit into the window, and returns how many. It polls, because package net
+// has no event for acknowledgements.
+func awaitWindow(conn syscall.RawConn, linkRate float64, wanted int) (part int) {
+	window := pathOf(conn).window(linkRate)
+	part = min(window/2, wanted)
+	for wait := time.Millisecond; wait <= maxWindowPoll && unacknowledged(conn)+part > window; wait *= 2 {
+		time.Sleep(wait)
+	}
+	return part
+}
