@@ -10,8 +10,8 @@ import (
 // Pacing connects a response to the scheduler that has admitted it. The zero value leaves the response to the kernel.
 type Pacing struct {
 	// Yield, if set, is called before each part of the response is written, and may block. The kernel then buffers little of
-	// the response, so that a pause takes effect soon. Yield returns the bytes per second that the link is known to carry, or 0
-	// if the response need not keep the link's queue short.
+	// the response, so that a pause takes effect soon. Yield returns the bytes per second for which to size the window
+	// (see window.go), or 0 for no window.
 	Yield func() (linkRate float64)
 	// Done is called once, when nearly all of the response has left the host, or the connection has failed.
 	Done func()

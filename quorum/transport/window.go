@@ -10,11 +10,12 @@ import (
 // unacknowledged as the link needs to stay busy.
 const (
 	// queueTarget is the time for which those bytes may wait in the link's queue.
-	queueTarget = 10 * time.Millisecond
+	queueTarget = 8 * time.Millisecond
 	// The window is at least minWindow, and at least minSegments, because a receiver delays its acknowledgement of a single segment.
-	minWindow   = 32 << 10
+	minWindow   = 16 << 10
 	minSegments = 4
-	// maxWindowPoll is the last of the doubling waits for acknowledgements. After it the kernel does the waiting, with its deadline.
+	// maxWindowPoll is the last of the doubling waits for acknowledgements. After it the part is written anyway, so
+	// that a frozen receiver blocks a write, which has a deadline.
 	maxWindowPoll = 64 * time.Millisecond
 )
 
@@ -25,7 +26,7 @@ type path struct {
 }
 
 // window returns the bytes that may be unacknowledged on a link that sends that many bytes per second. It covers two round trips,
-// so that too low a rate shows in the next measurement.
+// so that a distant receiver's rate can still grow.
 func (p path) window(linkRate float64) int {
 	return max(int(linkRate*(2*p.roundTrip+queueTarget).Seconds()), minWindow, minSegments*p.segment)
 }

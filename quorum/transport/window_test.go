@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"errors"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,8 +15,8 @@ func TestWindow(t *testing.T) {
 		want     int
 	}{
 		"a slow link":                      {path: path{segment: 1448}, linkRate: 1e6, want: minWindow},
-		"200 Mbit/s in one zone":           {path: path{segment: 1448}, linkRate: 25e6, want: 250_000},
-		"a distant receiver":               {path: path{roundTrip: 120 * time.Millisecond, segment: 1448}, linkRate: 25e6, want: 6_250_000},
+		"200 Mbit/s in one zone":           {path: path{segment: 1448}, linkRate: 25e6, want: 200_000},
+		"a distant receiver":               {path: path{roundTrip: 121 * time.Millisecond, segment: 1448}, linkRate: 25e6, want: 6_250_000},
 		"jumbo frames on a slow link":      {path: path{segment: 8949}, linkRate: 1e6, want: 4 * 8949},
 		"a system that describes no paths": {linkRate: 1e6, want: minWindow},
 	} {
@@ -60,6 +62,29 @@ func TestWindowedResponseEndsWhenItsReceiverHangsUp(t *testing.T) {
 			_, hangUp := sendOnSlowLink(t, section, &done)
 			hangUp()
 			await(t, "the turn has ended", func() bool { return done.Load() == 1 && section.closed.Load() == 1 })
+		})
+	}
+}
+
+func TestWindowedResponseToAFrozenReceiverTimesOut(t *testing.T) {
+	const size = 32 << 20
+	_, kinds, _ := sections(t, size)
+	for name, section := range kinds {
+		t.Run(name, func(t *testing.T) {
+			why := make(chan error, 1)
+			pacing := Pacing{Yield: func() float64 { return 1e6 }, Done: func() {}}
+			s := &Server{
+				Limits: Limits{InFlight: 1, Write: time.Millisecond},
+				Handle: func(in *Inbound) error {
+					in.ReplyPaced(pieces(size), section, pacing)
+					return nil
+				},
+				Closed: func(_ *Conn, err error) { why <- err },
+			}
+			_, _ = dial(t, serve(t, s)).Write(frame("request"))
+			if err := <-why; !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("closed for %v, want os.ErrDeadlineExceeded", err)
+			}
 		})
 	}
 }

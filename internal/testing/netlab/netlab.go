@@ -124,7 +124,7 @@ func (h *Host) Sent() (int64, error) {
 	return strconv.ParseInt(columns[sentColumn], 10, 64)
 }
 
-// Retransmitted returns how many TCP segments the host has sent again, including those that its own queue had dropped.
+// Retransmitted returns how many TCP segments the host has sent again.
 func (h *Host) Retransmitted() (int64, error) {
 	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/snmp", h.holder.Process.Pid))
 	if err != nil {

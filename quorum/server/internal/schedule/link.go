@@ -20,10 +20,10 @@ type link struct {
 	capacity   float64 // estimated bytes per second
 	recent     float64 // bytes per second at the last measurement
 	strained   bool    // that measurement found a long transfer in motion
-	busy       bool    // that measurement found any transfer
 	transfers  []*transfer
 	backlog    [lanes]int64 // the bytes that the transfers of each lane have left, without the slow ones
 	measuredAt raft.Instant
+	samples    int // counts the measurements
 	// ended are the transfers whose last bytes may still be on their way. They use the link, so they are measured.
 	ended []*transfer
 }
@@ -68,6 +68,8 @@ const (
 	// patience is how long a transfer counts as limited by the link, for each transfer in progress. The estimate may be too low, and
 	// only another transfer can show that.
 	patience = 2 * time.Second
+	// probeEvery is the number of measurements after which pacingRate tests a higher rate.
+	probeEvery = 5
 )
 
 // hasRoom reports whether a transfer of that lane may begin.
@@ -94,11 +96,16 @@ func (l *link) window() float64 {
 	return min(l.capacity, max(l.recent, assumed)) * overlap.Seconds()
 }
 
-// busyRate returns the capacity, or 0 until transfers have lasted into a measurement. Shorter ones cannot keep a queue full, and
-// say little about the capacity.
-func (l *link) busyRate() float64 {
-	if !l.busy {
+// pacingRate returns the rate for which transfers size their windows, or 0 for no limit.
+//
+// A link that carries less than half of its capacity has no queue to keep short, and a window may be what holds it back. A window can
+// also hide that the capacity is too low, for example behind a neighbor's queue. So it is doubled now and then.
+func (l *link) pacingRate() float64 {
+	switch {
+	case l.recent < l.capacity/2:
 		return 0
+	case l.samples%probeEvery == 0:
+		return 2 * l.capacity
 	}
 	return l.capacity
 }
@@ -172,8 +179,7 @@ func (l *link) measure(now raft.Instant) {
 	}
 	l.capacity = max(l.capacity, total)
 	l.recent, l.strained = total, moving > 0
-	l.busy = !l.isIdle()
-	if !l.busy {
+	if l.isIdle() {
 		l.recent = 0
 	}
 
@@ -218,6 +224,7 @@ func (l *link) sample(now raft.Instant) (measured []*transfer, total float64) {
 	}
 	interval := max(time.Duration(now-l.measuredAt), measureEvery)
 	l.measuredAt = now
+	l.samples++
 	return measured, float64(bytes) / interval.Seconds()
 }
 

@@ -137,23 +137,45 @@ func TestVotersShowThatTheRateHasDropped(t *testing.T) {
 	}
 }
 
-func TestRateIsReportedOnlyWhileTransfersLast(t *testing.T) {
+func TestOnlyABusyLinkIsPaced(t *testing.T) {
 	l := &link{capacity: initialCapacity}
 	var delivered int64
-	running := l.add(largeLane, responseSize)
-	l.begin(0, running, responseSize, func() int64 { return delivered })
-	if rate := l.busyRate(); rate != 0 {
+	l.begin(0, l.add(largeLane, responseSize), responseSize, func() int64 { return delivered })
+	if rate := l.pacingRate(); rate != 0 {
 		t.Errorf("the rate before a measurement is %.0f, which would slow a short transfer on a fast link", rate)
 	}
 	delivered = 1_000_000
 	l.measure(raft.Instant(measureEvery))
-	if rate := l.busyRate(); rate != 10_000_000 {
+	if rate := l.pacingRate(); rate != 10_000_000 {
 		t.Errorf("the rate is %.0f after 1 MB in 100 ms", rate)
 	}
-	delivered = responseSize
-	l.remove(running)
 	l.measure(raft.Instant(2 * measureEvery))
-	if rate := l.busyRate(); rate != 0 {
-		t.Errorf("the rate of an idle link is %.0f", rate)
+	if rate := l.pacingRate(); rate != 0 {
+		t.Errorf("the rate is %.0f while the only receiver is frozen", rate)
+	}
+}
+
+// The transport's window holds 8 ms of the pacing rate. If acknowledgements take longer, because of a neighbor's queue or a
+// throttled CPU, a transfer achieves less than that rate.
+func TestPacingFindsTheRateOfALinkWithLateAcknowledgements(t *testing.T) {
+	const linkRate, window, size, measurements = 100e6, 8 * time.Millisecond, 1 << 40, 300
+	for _, delay := range []time.Duration{5 * time.Millisecond, window, 12 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond} {
+		l := &link{capacity: initialCapacity}
+		delivered := 0.0
+		l.begin(0, l.add(largeLane, size), size, func() int64 { return int64(delivered) })
+		for i := range measurements {
+			rate := linkRate
+			switch paced := l.pacingRate(); {
+			case i == 0: // something else has limited the start
+				rate = initialCapacity
+			case paced > 0:
+				rate = min(rate, paced*window.Seconds()/delay.Seconds())
+			}
+			delivered += rate * measureEvery.Seconds()
+			l.measure(raft.Instant(time.Duration(i+1) * measureEvery))
+		}
+		if share := delivered / (linkRate * measurements * measureEvery.Seconds()); share < 0.5 {
+			t.Errorf("with a delay of %v, a transfer got %.0f%% of the link", delay, 100*share)
+		}
 	}
 }

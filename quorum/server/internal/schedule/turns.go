@@ -190,7 +190,7 @@ func (s *Scheduler) yield(t *transfer) (linkRate float64) {
 	defer s.mu.Unlock()
 	until := t.began.Add(yieldFor)
 	if !s.link.votersFillIt() || s.now() >= until {
-		return s.link.busyRate()
+		return s.link.pacingRate()
 	}
 	if s.relieved == nil {
 		s.relieved = make(chan struct{})
@@ -205,7 +205,7 @@ func (s *Scheduler) yield(t *transfer) (linkRate float64) {
 	}
 	s.mu.Lock()
 	t.yielding = false
-	return s.link.busyRate()
+	return s.link.pacingRate()
 }
 
 func (s *Scheduler) end(t *transfer) {
