@@ -48,6 +48,12 @@ func (c *Conn) sendPaced(frame net.Buffers, s Section, p Pacing) error {
 	if p.Yield != nil && c.unsentLimit == 0 {
 		c.unsentLimit = unsentWhileYielding
 		c.limitUnsent(c.unsentLimit)
+		if raw := c.rawSocket(); raw != nil {
+			c.window = newSendWindow(raw)
+		}
+	}
+	if c.window != nil {
+		c.window.path = path{} // the kernel may have learned more since the last response
 	}
 	var nextPart partFunc
 	if p.Yield != nil {
@@ -77,8 +83,8 @@ type partFunc func(left int) int
 func (c *Conn) awaitPart(p Pacing, left int) int {
 	linkRate := p.Yield()
 	part := min(left, maxPart)
-	if raw := c.rawSocket(); raw != nil && linkRate > 0 {
-		return awaitWindow(raw, linkRate, part)
+	if c.window != nil && linkRate > 0 {
+		return c.window.await(linkRate, part)
 	}
 	return part
 }

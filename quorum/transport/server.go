@@ -140,7 +140,8 @@ type Conn struct {
 	once   sync.Once
 	why    error // why the connection ended; set before cancel is called
 
-	unsentLimit int // see limitUnsent; belongs to the writer goroutine
+	unsentLimit int         // see limitUnsent; belongs to the writer goroutine
+	window      *sendWindow // nil until a response that may pause is sent on a TCP socket; belongs to the same goroutine
 
 	pending *Pending // nil if the Server has no Unauthenticated
 	refund  func()   // stops counting the connection against Limits.AcceptRate; only the first call has an effect

@@ -50,18 +50,17 @@ func acknowledged(conn syscall.RawConn) (bytes int64) {
 }
 
 // unacknowledged returns how many written bytes the peer has not acknowledged yet, whether or not they were sent.
-func unacknowledged(conn syscall.RawConn) (bytes int) {
-	_ = conn.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })
+func unacknowledged(fd uintptr) int {
+	bytes, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
 	return bytes
 }
 
-func pathOf(conn syscall.RawConn) (p path) {
-	_ = conn.Control(func(fd uintptr) {
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			p = path{roundTrip: time.Duration(info.Min_rtt) * time.Microsecond, segment: int(info.Snd_mss)}
-		}
-	})
-	return p
+func pathOf(fd uintptr) path {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return path{}
+	}
+	return path{roundTrip: time.Duration(info.Min_rtt) * time.Microsecond, segment: int(info.Snd_mss)}
 }
 
 // unsent returns how many written bytes the kernel has not sent yet.

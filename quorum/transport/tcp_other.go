@@ -19,9 +19,9 @@ func peerClosed(syscall.RawConn) bool { return false }
 
 func acknowledged(syscall.RawConn) int64 { return 0 }
 
-func unacknowledged(syscall.RawConn) int { return 0 }
+func unacknowledged(uintptr) int { return 0 }
 
-func pathOf(syscall.RawConn) path { return path{} }
+func pathOf(uintptr) path { return path{} }
 
 func unsent(syscall.RawConn) int { return 0 }
 

@@ -31,12 +31,35 @@ func (p path) window(linkRate float64) int {
 	return max(int(linkRate*(2*p.roundTrip+queueTarget).Seconds()), minWindow, minSegments*p.segment)
 }
 
-// awaitWindow waits until some of the wanted bytes fit into the window, and returns how many. It polls, because package net
-// has no event for acknowledgements.
-func awaitWindow(conn syscall.RawConn, linkRate float64, wanted int) (part int) {
-	window := pathOf(conn).window(linkRate)
+// sendWindow limits the unacknowledged bytes of one connection. It belongs to the goroutine that writes.
+type sendWindow struct {
+	conn syscall.RawConn
+	// These functions set the fields below. They are made once, so that a part costs no allocation.
+	readPath, readUnacknowledged func(fd uintptr)
+
+	path           path // zero until the current response needs it
+	unacknowledged int
+}
+
+func newSendWindow(conn syscall.RawConn) *sendWindow {
+	w := &sendWindow{conn: conn}
+	w.readPath = func(fd uintptr) { w.path = pathOf(fd) }
+	w.readUnacknowledged = func(fd uintptr) { w.unacknowledged = unacknowledged(fd) }
+	return w
+}
+
+// await waits until some of the wanted bytes fit into the window, and returns how many. It polls, because package net
+// has no event for acknowledgements. If the connection is closed, it returns at once, and the write then fails.
+func (w *sendWindow) await(linkRate float64, wanted int) (part int) {
+	if w.path == (path{}) {
+		_ = w.conn.Control(w.readPath)
+	}
+	window := w.path.window(linkRate)
 	part = min(window/2, wanted)
-	for wait := time.Millisecond; wait <= maxWindowPoll && unacknowledged(conn)+part > window; wait *= 2 {
+	for wait := time.Millisecond; wait <= maxWindowPoll; wait *= 2 {
+		if err := w.conn.Control(w.readUnacknowledged); err != nil || w.unacknowledged+part <= window {
+			break
+		}
 		time.Sleep(wait)
 	}
 	return part
