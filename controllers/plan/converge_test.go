@@ -3,14 +3,11 @@ package plan
 import (
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -172,57 +169,4 @@ func TestOneBrokenMemberAtMost(t *testing.T) {
 		m.revision = "r1"
 		m.settle(300)
 	})
-}
-
-// TestGoldenRoll records every step of a rolling update of three voters, led by voter 1, and two
-// observers.
-func TestGoldenRoll(t *testing.T) {
-	m := newModel(3, 2, t.Fatalf)
-	m.settle(300)
-	m.lead(1)
-	m.settle(300)
-	m.revision, m.now = "r2", now.Add(time.Hour)
-	start := m.now
-	var b strings.Builder
-	last := ""
-	for range 1000 {
-		at := m.now.Sub(start)
-		s := m.reconcile(everything)
-		line := fmt.Sprintf("%-18s %s\n", s.Reason, s.Message)
-		for _, a := range s.Actions {
-			line += fmt.Sprintf("                 %s\n", strings.TrimPrefix(fmt.Sprintf("%T%+v", a, a), "plan."))
-		}
-		if line != last {
-			fmt.Fprintf(&b, "%6s %s", at, line)
-			last = line
-		}
-		if s.Reason == v1alpha1.ReasonUpToDate {
-			break
-		}
-	}
-	golden(t, filepath.Join("testdata", "roll.txt"), b.String())
-}
-
-// golden compares with a file, or rewrites the file if REWRITE is set.
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	for i := 1; i < 200; i++ { // UIDs are sequential; keep their numbers out of the file
-		got = strings.ReplaceAll(got, fmt.Sprintf("uid-%d ", i), "… ")
-		got = strings.ReplaceAll(got, fmt.Sprintf("uid-%d}", i), "…}")
-	}
-	if os.Getenv("REWRITE") != "" {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s differs (-want +got); REWRITE=1 go test rewrites it:\n%s", name, diff)
-	}
 }

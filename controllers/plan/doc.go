@@ -6,6 +6,10 @@
 // that starts in the middle of a rollout, or finds the status deleted, continues with the members
 // that are still outdated.
 //
+// To see what it does, read the transcripts in testdata/transcripts, starting with roll.txt. Each lists every step
+// from an event, such as a revert or a dead node, until the quorum matches its spec again. After a change of
+// behavior, rewrite them with `REWRITE=1 go test -run TestTranscripts`, and review the diff.
+//
 // # Routine actions
 //
 // Once the identity record exists, every step maintains the shared objects, revisions, owner

@@ -42,7 +42,7 @@ func (m *model) arrive(a Action) {
 			m.request.Complete, m.claims[a.Claim].NodeID = true, a.Recovery.NodeID
 		}
 	case CreateRecoverPod:
-		m.recoverPods = []FormatPod{{UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID}}
+		m.recoverPods = []FormatPod{{Name: RecoverPodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID}}
 	case CreateIdentity:
 		if m.identity == nil {
 			id := a.Identity
