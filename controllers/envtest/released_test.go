@@ -28,7 +28,7 @@ import (
 const (
 	release010 = "47ad2c2"
 	release020 = "406963f"
-	release060 = "caac3d4"
+	release070 = "2389ef3"
 )
 
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
@@ -219,6 +219,6 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		writes.expectAllKept(ctx, mq)
 	},
 		Entry("from 0.2.0", release020, SpecTimeout(10*time.Minute), slow),
-		Entry("from 0.6.0", release060, SpecTimeout(10*time.Minute), slow),
+		Entry("from 0.7.0", release070, SpecTimeout(10*time.Minute), slow),
 	)
 })

@@ -31,6 +31,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.4.0", commit: "ab718e7"},
 	{version: "0.5.0", commit: "29a8f32"},
 	{version: "0.6.0", commit: "caac3d4"},
+	{version: "0.7.0", commit: "2389ef3"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.
