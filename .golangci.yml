@@ -140,7 +140,7 @@ linters:
             - {pkg: "github.com/kraft-operator/kraft-operator/controllers", desc: "the API is a leaf: others import it"}
             - {pkg: "k8s.io/client-go", desc: "importing the API types must not pull in a client"}
         operator-side:
-          files: ["**/controllers/*.go", "**/controllers/plan/*.go", "**/controllers/access/*.go", "**/controllers/resources/*.go", "!$test"]
+          files: ["**/controllers/*.go", "**/controllers/internal/**/*.go", "**/controllers/plan/*.go", "**/controllers/access/*.go", "**/controllers/resources/*.go", "!$test"]
           deny:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/raft", desc: "access a quorum through quorum/client"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "access a quorum through quorum/client"}

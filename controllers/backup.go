@@ -13,6 +13,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -79,7 +80,7 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		b.problem = fmt.Sprintf("Pod %s is not running (%s)", pod.Name, why)
 	}
 	if b.ip != "" && !s.cached {
-		b.state = r.Admin.Backup(ctx, backupTarget(b.ip))
+		b.state = r.Admin.Backup(ctx, poll.BackupTarget(b.ip))
 	}
 	return nil
 }
@@ -93,8 +94,6 @@ func (b *backup) blockedBy(mq *v1alpha1.MetadataQuorum, kind string, foreign met
 	b.problem = ownershipConflict(mq, kind, foreign).Error()
 }
 
-func backupTarget(ip string) Target { return Target{NodeID: v1alpha1.BackupNodeID, IP: ip} }
-
 // observeBackupProgress finds out how far the backup is behind the quorum. What no Pod reports now comes
 // from the status.
 func (r *MetadataQuorumReconciler) observeBackupProgress(_ context.Context, s *scope) error {
@@ -104,7 +103,7 @@ func (r *MetadataQuorumReconciler) observeBackupProgress(_ context.Context, s *s
 	}
 	if b.ip != "" && s.cached {
 		var polled bool
-		b.state, polled = r.poller.backup(client.ObjectKeyFromObject(s.mq), b.ip)
+		b.state, polled = r.poller.Backup(client.ObjectKeyFromObject(s.mq), b.ip)
 		s.responsesCurrent = s.responsesCurrent && polled
 	}
 	fact.Committed = s.obs.Memory.Committed.Offset
@@ -112,7 +111,7 @@ func (r *MetadataQuorumReconciler) observeBackupProgress(_ context.Context, s *s
 		fact.Offset = last.Offset
 		fact.Committed = cmp.Or(last.CommittedOffset, fact.Committed)
 	}
-	if leader := leaderOf(s.answers); leader != nil && plan.LeaderConfirmed(s.obs) {
+	if leader := poll.LeaderOf(s.answers); leader != nil && plan.LeaderConfirmed(s.obs) {
 		fact.Committed = leader.HighWatermark
 		if leader.HighWatermark == leader.EpochStart+1 {
 			// The last record only announces the leader. The backup may miss that of an election among stopping members.

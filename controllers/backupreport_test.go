@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/internal/testing/pasted"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -37,7 +38,7 @@ func (q *backedUpQuorum) reconcile(highWatermark int64, state *status.Backup) {
 	s.mq.Status = q.status
 	s.obs.Memory = memoryOf(s.mq)
 	s.obs.Backup = plan.Backup{Wanted: true, Hash: "h"}
-	s.answers = []*status.Member{{Role: roleLeader, HighWatermark: highWatermark, EpochStart: 100}}
+	s.answers = []*status.Member{{Role: poll.RoleLeader, HighWatermark: highWatermark, EpochStart: 100}}
 	if highWatermark == 0 {
 		s.obs.Want.Hibernated = true
 		s.obs.Pods, s.obs.View = nil, nil
@@ -164,7 +165,7 @@ func TestTheEventsOfAPendingBackupAreReadOnceAMinute(t *testing.T) {
 
 func TestACachedReconcileDoesNotAskTheBackup(t *testing.T) {
 	api := fake.NewClientBuilder().Build()
-	r := &MetadataQuorumReconciler{Client: api, APIReader: api, poller: newPoller(nil, 1)} // a request would panic
+	r := &MetadataQuorumReconciler{Client: api, APIReader: api, poller: poll.New(nil, 1, quietPeriod)} // a request would panic
 	s := appending(passTime, 100)
 	s.cached, s.responsesCurrent = true, true
 	s.mq.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: v1alpha1.BackupLocation{URL: "s3://b"}}

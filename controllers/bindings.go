@@ -23,9 +23,7 @@ type unusedClaims map[types.UID]time.Time
 
 // observeUnusedClaims finds the pending PVCs that none of the Pods mounts.
 func (r *MetadataQuorumReconciler) observeUnusedClaims(s *scope, pods []corev1.Pod) {
-	key := client.ObjectKeyFromObject(s.mq)
-	stored, _ := r.unused.Load(key)
-	earlier, _ := stored.(unusedClaims)
+	earlier := r.quorums.get(s.mq).unused
 	unused := unusedClaims{}
 	for i := range s.obs.Claims {
 		c := &s.obs.Claims[i]
@@ -38,7 +36,7 @@ func (r *MetadataQuorumReconciler) observeUnusedClaims(s *scope, pods []corev1.P
 		}
 		c.UnusedSince, unused[c.UID] = since, since
 	}
-	r.unused.Store(key, unused)
+	r.quorums.update(s.mq, func(q *quorumState) { q.unused = unused })
 }
 
 // observeBindings looks for PVs that claim the PVCs which are about to be deleted. If the list fails, the PVCs stay

@@ -1,15 +1,21 @@
 package controllers
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
@@ -46,7 +52,7 @@ func TestSlimPodsTellTheSame(t *testing.T) {
 		}}}
 		resources.MountSecret(whole, "s")
 		cached := whole.DeepCopy()
-		slimPod(cached)
+		kube.Slim(cached)
 		facts := func(p *corev1.Pod) []any {
 			return []any{memberPodFact(p, 0), formatPodFact(p, 0), resources.MountsSecret(p)}
 		}
@@ -56,11 +62,28 @@ func TestSlimPodsTellTheSame(t *testing.T) {
 	}
 }
 
-func TestSharedSizesStayWhatTheyAre(t *testing.T) {
-	for _, size := range []string{"1Gi", "1Gi", "2Gi", "1Gi"} {
-		got := sharedSize(corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)})
-		if got.Storage().String() != size {
-			t.Errorf("got %s, want %s", got.Storage(), size)
+func TestLargeRevisionIsReadWhenNeeded(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "q"}}
+	mq.Spec.PodTemplate = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"metadata":{"annotations":{"a":%q}}}`, strings.Repeat("x", 60_000))}
+	const cluster = "5L6g3nShT-eMCtK--X86sw"
+	rendered, err := resources.Render(mq, cluster, "image")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rev := resources.Revision(mq, rendered, 1)
+	api, reads := fake.NewClientBuilder().WithObjects(rev.DeepCopy()).Build(), 0
+	s := &scope{mq: mq, revisions: []appsv1.ControllerRevision{*kube.SlimForCache(rev.DeepCopy()).(*appsv1.ControllerRevision)}}
+	s.load = func(rev *appsv1.ControllerRevision) error {
+		reads++
+		return kube.LoadRevision(t.Context(), api, rev)
+	}
+	for range 2 {
+		if got := s.stored(rev.Name); got == nil || got.Voter.Annotations["a"] != rendered.Voter.Annotations["a"] || reads != 1 {
+			t.Fatalf("the content is missing, or took %d requests: %v", reads, s.loadErr)
 		}
+	}
+	config := kube.SlimForCache(resources.Config(mq, rev.Name, rendered))
+	if !resources.Configures(config, cluster) || resources.Configures(config, "other") {
+		t.Errorf("the cached ConfigMap does not tell its cluster: %v", config)
 	}
 }

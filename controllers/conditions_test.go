@@ -13,6 +13,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -49,7 +50,7 @@ func trouble(change func(s *scope, answers []*status.Member)) *scope {
 			Leader: &status.Leader{NodeID: 1, Epoch: 7}, HighWatermark: 100, LogEndOffset: 100, EpochCommitted: true, VotersCommitted: true,
 		}
 	}
-	answers[1].Role = roleLeader
+	answers[1].Role = poll.RoleLeader
 	change(s, answers)
 	var heard []*status.Member
 	for _, m := range answers {
@@ -72,7 +73,7 @@ func crash(s *scope, answers []*status.Member, id int, code string) {
 // ready.
 func diskFull(s *scope, answers []*status.Member, id int) {
 	answers[id].Disk.BelowReserve = true
-	s.obs.Pods[id].Ready = answers[id].Role == roleLeader
+	s.obs.Pods[id].Ready = answers[id].Role == poll.RoleLeader
 }
 
 // leaderGone makes all members report no leader.

@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,8 +13,8 @@ import (
 // corruptionIsNews is how long after a member found corruption the operator still reports it.
 const corruptionIsNews = time.Hour
 
-// corruptionKey identifies one finding of one member.
-type corruptionKey struct {
+// corruption identifies one finding of one member.
+type corruption struct {
 	quorum types.UID
 	nodeID int32
 	at     int64 // when the member found the corruption, in nanoseconds since 1970
@@ -28,16 +29,14 @@ func (r *MetadataQuorumReconciler) announceCorruption(s *scope) {
 		if c == nil || s.obs.Now.Sub(c.At).Abs() > corruptionIsNews {
 			continue
 		}
-		if _, known := r.corruptions.LoadOrStore(corruptionKey{s.mq.UID, m.NodeID, c.At.UnixNano()}, nil); known {
+		found := corruption{quorum: s.mq.UID, nodeID: m.NodeID, at: c.At.UnixNano()}
+		known := r.quorums.get(s.mq).corruptions
+		if slices.Contains(known, found) {
 			continue
 		}
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventDiskCorrupt, actionObserve,
 			"%s found corrupt data on its disk: %s", plan.PodName(s.mq.Name, m.NodeID), c.Message)
-		r.corruptions.Range(func(key, _ any) bool {
-			if s.obs.Now.Sub(time.Unix(0, key.(corruptionKey).at)) > corruptionIsNews {
-				r.corruptions.Delete(key)
-			}
-			return true
-		})
+		recent := slices.DeleteFunc(slices.Clone(known), func(k corruption) bool { return s.obs.Now.Sub(time.Unix(0, k.at)) > corruptionIsNews })
+		r.quorums.update(s.mq, func(q *quorumState) { q.corruptions = append(recent, found) })
 	}
 }

@@ -67,23 +67,21 @@ type prunedWrite struct {
 
 // notePruning remembers the status that was sent, if the stored one differs from it.
 func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, sent v1alpha1.MetadataQuorumStatus, now time.Time) {
-	key := client.ObjectKeyFromObject(stored)
 	// Compare the encoded forms, because encoding drops the fractions of a second from every time.
 	storedJSON, _ := json.Marshal(stored.Status) // a status has no value that JSON cannot encode
 	sentJSON, _ := json.Marshal(sent)
-	if bytes.Equal(storedJSON, sentJSON) {
-		r.pruned.Delete(key)
-		return
+	var pruned *prunedWrite
+	if !bytes.Equal(storedJSON, sentJSON) {
+		pruned = &prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now}
 	}
-	r.pruned.Store(key, prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now})
+	r.quorums.update(stored, func(q *quorumState) { q.pruned = pruned })
 }
 
 // writtenStatus returns a quorum's status together with the fields that were recently dropped from it. Without those, every
 // reconcile would find a difference, and write the whole object again.
 func (r *MetadataQuorumReconciler) writtenStatus(mq *v1alpha1.MetadataQuorum, now time.Time) v1alpha1.MetadataQuorumStatus {
-	remembered, _ := r.pruned.Load(client.ObjectKeyFromObject(mq))
-	last, found := remembered.(prunedWrite)
-	if found && last.resourceVersion == mq.ResourceVersion && now.Sub(last.at) < prunedWritePeriod {
+	last := r.quorums.get(mq).pruned
+	if last != nil && last.resourceVersion == mq.ResourceVersion && now.Sub(last.at) < prunedWritePeriod {
 		return last.status
 	}
 	return mq.Status

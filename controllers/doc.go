@@ -12,9 +12,11 @@
 // background. If there is something to do, it reads everything again from the API server and the
 // members, and acts only on that.
 //
-// The reconciler keeps only caches in memory. A reconcile can be repeated, be interrupted at any point,
-// or run in two operators at once. It never writes the spec or metadata of a MetadataQuorum, or the
-// spec of an existing Pod.
+// The cache is in package internal/kube, and the poller in internal/poll.
+//
+// The reconciler keeps only caches in memory (state.go). A reconcile can be repeated, be interrupted at
+// any point, or run in two operators at once. It never writes the spec or metadata of a MetadataQuorum,
+// or the spec of an existing Pod.
 //
 // This package is not a public API: it may change with any release.
 package controllers

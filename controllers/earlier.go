@@ -56,9 +56,7 @@ func (r *MetadataQuorumReconciler) observeEarlierVolumes(ctx context.Context, s 
 	if !plan.CreatedNew(s.obs) || (s.obs.Memory.Bootstrapped && reported == nil) {
 		return nil
 	}
-	key := client.ObjectKeyFromObject(s.mq)
-	stored, _ := r.retained.Load(key)
-	found, _ := stored.(retainedVolumes)
+	found := r.quorums.get(s.mq).retained
 	if found.quorum != s.mq.UID || s.obs.Now.Sub(found.read) >= retainedPeriod {
 		volumes, err := r.volumesClaimedIn(ctx, s.mq.Namespace)
 		if err != nil && !apierrors.IsForbidden(err) {
@@ -69,7 +67,7 @@ func (r *MetadataQuorumReconciler) observeEarlierVolumes(ctx context.Context, s 
 			return nil
 		}
 		found = retainedVolumes{quorum: s.mq.UID, read: s.obs.Now, volumes: retainedBy(s.mq.Name, volumes)}
-		r.retained.Store(key, found)
+		r.quorums.update(s.mq, func(q *quorumState) { q.retained = found })
 	}
 	s.earlierVolumes = plan.EarlierVolumes(s.obs, found.volumes)
 	return nil

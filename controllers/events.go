@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
@@ -123,14 +122,8 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
 	// The condition can alternate between False and Unknown during one outage, or while a quorum wakes
 	// from hibernation. Remember that it has been False, so that QuorumLost is not reported again.
-	key := client.ObjectKeyFromObject(mq)
-	_, down := r.down.Load(key)
-	down = down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable)
-	if down && !up(next) {
-		r.down.Store(key, nil)
-	} else {
-		r.down.Delete(key)
-	}
+	down := r.quorums.get(mq).down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable)
+	r.quorums.update(mq, func(q *quorumState) { q.down = down && !up(next) })
 	switch {
 	case !formed && is.Status == metav1.ConditionTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)

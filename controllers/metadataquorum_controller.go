@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -29,6 +28,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -60,21 +61,14 @@ type MetadataQuorumReconciler struct {
 	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff.
 	MaxPoll time.Duration
 
-	// In-memory caches. The maps are keyed by the quorum's namespace and name, unless noted.
-	acted         sync.Map // when the operator last acted; removed once the informer cache shows the writes
-	corruptions   sync.Map // the corruption findings that an event has reported, keyed by corruptionKey
-	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
-	pruned        sync.Map // the last status write, if an outdated CRD has dropped some of its fields (a prunedWrite)
-	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
+	// In-memory caches, for each quorum and for all of them.
+	quorums       quorumStates
+	routeVersions servedVersions
 	zones         nodeZones
-	retained      sync.Map // the retained PVs with the quorum's name (a retainedVolumes)
 	nodes         nodeList
-	recoveries    recoveryLists
-	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
-	unused        sync.Map // since when each of the quorum's pending PVCs has had no Pod (an unusedClaims)
-	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)
+	recoveries    kube.RecoveryLists
 
-	poller        *poller
+	poller        *poll.Poller
 	cache         cache.Cache // the manager's cache, for route kinds that a cluster may lack; nil without a manager
 	usersAssigned bool        // the cluster assigns user IDs per namespace, as OpenShift does
 }
@@ -118,11 +112,11 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 
 	// Plan on the cache first. Usually there is nothing to do, and then the reconcile makes no request.
 	s, err := r.observe(ctx, mq, true)
-	if errors.Is(err, errObjectsTooLarge) {
+	if errors.Is(err, kube.ErrObjectsTooLarge) {
 		r.event(mq, nil, corev1.EventTypeWarning, eventObjectsTooLarge, actionObserve, "%v", err)
 	}
 	if errors.Is(err, errNotPolled) {
-		r.poller.schedule(key, s.targets, s.backup.ip, 0)
+		r.poller.Schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil
 	} else if err != nil {
 		return retry(fmt.Errorf("observe: %w", err))
@@ -133,7 +127,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		return r.reconcileUncached(ctx, key)
 	case !s.responsesCurrent:
 		// The members' responses are too old for the status. Poll now: that triggers another reconcile.
-		r.poller.schedule(key, s.targets, s.backup.ip, 0)
+		r.poller.Schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil
 	}
 	return r.conclude(ctx, s, step, nil)
@@ -146,9 +140,9 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 	if err := r.APIReader.Get(ctx, key, mq); err != nil {
 		return retry(client.IgnoreNotFound(err))
 	}
-	slim(mq)
+	kube.Slim(mq)
 	if problem := SpecError(mq); problem != nil {
-		r.poller.forget(key)
+		r.poller.Forget(key)
 		return retry(r.reportInvalidSpec(ctx, mq, problem))
 	}
 	s, err := r.observe(ctx, mq, false)
@@ -157,9 +151,9 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 	}
 	step := plan.Next(s.obs)
 	if len(step.Actions) > 0 {
-		r.acted.Store(key, r.now())
+		r.quorums.update(mq, func(q *quorumState) { q.acted = r.now() })
 	} else if r.cacheHas(ctx, s) {
-		r.acted.Delete(key)
+		r.quorums.update(mq, func(q *quorumState) { q.acted = time.Time{} })
 	}
 	return r.conclude(ctx, s, step, r.act(ctx, s, step))
 }
@@ -171,11 +165,11 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
 		// Do not mark the responses as reported, so that the retries can use them. A retry that had to wait
 		// for a new poll would return without an error, which resets the backoff.
-		r.poller.schedule(key, s.targets, s.backup.ip, r.next(refusedPoll))
+		r.poller.Schedule(key, s.targets, s.backup.ip, r.next(refusedPoll))
 		return retry(err)
 	}
-	last := poll{s.targets, s.responses, s.backup.ip, s.backup.state}
-	r.poller.reported(key, last)
+	last := poll.Round{Targets: s.targets, Responses: s.responses, BackupIP: s.backup.ip, Backup: s.backup.state}
+	r.poller.Reported(key, last)
 	wait := step.RequeueAfter
 	refused, _ := errors.AsType[*refusal](actErr)
 	if refused != nil && (refused.Stalled || (refused.optional && step.Stalled)) {
@@ -184,8 +178,8 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	wait = r.next(wait, again)
 	if len(step.Actions) == 0 && !r.cacheMayBeStale(s.mq) {
 		steady := s.steady(step) && again == 0 && r.MaxPoll == 0
-		if !steady || !r.poller.scheduleChecks(key, last) {
-			r.poller.schedule(key, s.targets, s.backup.ip, wait)
+		if !steady || !r.poller.ScheduleChecks(key, last) {
+			r.poller.Schedule(key, s.targets, s.backup.ip, wait)
 		}
 		return ctrl.Result{}, nil
 	}
@@ -198,14 +192,8 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 
 func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
 	forgetMetrics(key.Namespace, key.Name)
-	r.poller.forget(key)
-	r.acted.Delete(key)
-	r.down.Delete(key)
-	r.pruned.Delete(key)
-	r.retained.Delete(key)
-	r.secrets.Delete(key)
-	r.unused.Delete(key)
-	r.warnings.Delete(key)
+	r.poller.Forget(key)
+	r.quorums.forget(key)
 }
 
 // cacheLag is how long the cache may take to show a write. Only the accuracy of the status depends on it.
@@ -213,8 +201,7 @@ const cacheLag = 5 * time.Second
 
 // cacheMayBeStale reports whether the operator has just acted, or is about to act on a new spec.
 func (r *MetadataQuorumReconciler) cacheMayBeStale(mq *v1alpha1.MetadataQuorum) bool {
-	at, acted := r.acted.Load(client.ObjectKeyFromObject(mq))
-	return mq.Generation != mq.Status.ObservedGeneration || acted && r.now().Sub(at.(time.Time)) < cacheLag
+	return mq.Generation != mq.Status.ObservedGeneration || r.now().Sub(r.quorums.get(mq).acted) < cacheLag
 }
 
 // cacheHas reports whether the cache has caught up with the Pods and PVCs of an uncached observation.
@@ -284,9 +271,9 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		return err
 	}
 	r.cache = mgr.GetCache()
-	r.Client = withoutStubs{Client: r.Client, api: r.APIReader}
+	r.Client = kube.WithoutStubs(r.Client, r.APIReader)
 	workers := cmp.Or(r.Workers, DefaultWorkers)
-	r.poller = newPoller(r.Admin, workers)
+	r.poller = poll.New(r.Admin, workers, quietPeriod)
 	for _, kind := range []client.Object{&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Service{}, &appsv1.ControllerRevision{}} {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind, quorumIndex, quorumLabel); err != nil {
 			return fmt.Errorf("index %T by quorum: %w", kind, err)
@@ -329,7 +316,7 @@ func (r *MetadataQuorumReconciler) startPoller(ctx context.Context, queue workqu
 	if !ok {
 		return errors.New("the controller needs a priority queue")
 	}
-	r.poller.start(ctx, func(key client.ObjectKey) {
+	r.poller.Start(ctx, func(key client.ObjectKey) {
 		prioritized.AddWithOpts(priorityqueue.AddOpts{Priority: new(handler.LowPriority)}, reconcile.Request{NamespacedName: key})
 	})
 	return nil

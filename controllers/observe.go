@@ -18,6 +18,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -118,7 +120,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		return nil, err
 	}
 	s := &scope{mq: mq, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
-	s.load = func(rev *appsv1.ControllerRevision) error { return loadRevision(ctx, r.APIReader, rev) }
+	s.load = func(rev *appsv1.ControllerRevision) error { return kube.LoadRevision(ctx, r.APIReader, rev) }
 	if cached {
 		s.from = r.Client
 	}
@@ -591,12 +593,12 @@ var errNotPolled = errors.New("the members have not been polled yet")
 // ignores a response with another cluster or node ID, which comes from a process that has reused the
 // Pod's IP.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
-	due := r.now().Add(statusTimeout)
+	due := r.now().Add(poll.StatusTimeout)
 	switch {
 	case s.obs.Identity == nil:
 		s.targets, s.responsesCurrent = nil, true
 	case s.cached:
-		s.responses, s.responsesCurrent = r.poller.responses(client.ObjectKeyFromObject(s.mq), s.targets)
+		s.responses, s.responsesCurrent = r.poller.Responses(client.ObjectKeyFromObject(s.mq), s.targets)
 		if s.responses == nil && !s.responsesCurrent {
 			return errNotPolled
 		}

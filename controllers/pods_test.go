@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -80,7 +81,7 @@ func TestOnlyTheEvictionAPIEvicts(t *testing.T) {
 	for reason, want := range map[string]bool{"EvictionByEvictionAPI": true, corev1.PodReasonTerminationByKubelet: false} {
 		disrupted := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason}
 		pod := &corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{disrupted}}}
-		slim(pod)
+		kube.Slim(pod)
 		if got := memberPodFact(pod, 0).Evicted; got != want {
 			t.Errorf("%s counts as an eviction: %t", reason, got)
 		}

@@ -42,7 +42,7 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 	if !formed || (marked < 0 && served && plan.LeaderConfirmed(s.obs)) {
 		return nil
 	}
-	all, err := r.recoveries.get(ctx, r.APIReader, s.mq.Namespace)
+	all, err := r.recoveries.Get(ctx, r.APIReader, s.mq.Namespace)
 	switch {
 	case meta.IsNoMatchError(err) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err):
 		return nil // the CRD or the RBAC permission is missing
@@ -112,7 +112,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 			continue
 		}
 		err := r.Status().Update(ctx, next)
-		r.recoveries.forget(q.Namespace)
+		r.recoveries.Forget(q.Namespace)
 		if client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("write the status of QuorumRecovery %s: %w", q.Name, err)
 		}

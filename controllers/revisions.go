@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -23,8 +24,8 @@ func (s *scope) listRevisions(ctx context.Context) (*appsv1.ControllerRevisionLi
 		list := &appsv1.ControllerRevisionList{}
 		return list, s.from.List(ctx, list, s.labelled()...)
 	}
-	return listInPages[appsv1.ControllerRevisionList](ctx, s.from, func(rev client.Object) client.Object {
-		slim(rev)
+	return kube.ListInPages[appsv1.ControllerRevisionList](ctx, s.from, func(rev client.Object) client.Object {
+		kube.Slim(rev)
 		return rev
 	}, s.labelled()...)
 }

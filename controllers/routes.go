@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -14,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -31,6 +33,27 @@ const routeVersionTTL = time.Minute
 type servedVersion struct {
 	version string
 	at      time.Time
+}
+
+// servedVersions caches the servedVersion of each route kind, for all quorums. The zero value is ready to use.
+type servedVersions struct {
+	mu     sync.Mutex
+	byKind map[string]servedVersion
+}
+
+func (v *servedVersions) get(kind string) servedVersion {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.byKind[kind]
+}
+
+func (v *servedVersions) set(kind string, served servedVersion) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.byKind == nil {
+		v.byKind = map[string]servedVersion{}
+	}
+	v.byKind[kind] = served
 }
 
 // routeState says whether an external endpoint's route carries its traffic.
@@ -75,12 +98,11 @@ func (r *MetadataQuorumReconciler) ownRoutes(ctx context.Context, s *scope, kind
 		routes := routeList(kind, version)
 		err := from.List(ctx, routes, client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name})
 		if err == nil {
-			err = replaceStubs(ctx, r.APIReader, routes)
+			err = kube.ReplaceStubs(ctx, r.APIReader, routes)
 		}
 		return routes.Items, err
 	}
-	stored, _ := r.routeVersions.Load(kind)
-	last, _ := stored.(servedVersion)
+	last := r.routeVersions.get(kind)
 	if s.obs.Now.Sub(last.at).Abs() < routeVersionTTL {
 		from := r.APIReader
 		if s.cached && r.cache != nil {
@@ -115,7 +137,7 @@ func (r *MetadataQuorumReconciler) ownRoutes(ctx context.Context, s *scope, kind
 		err = errors.Join(err, r.cache.RemoveInformer(ctx, route))
 	}
 	if err == nil {
-		r.routeVersions.Store(kind, served)
+		r.routeVersions.set(kind, served)
 	}
 	return served.version, routes, err
 }

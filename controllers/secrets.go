@@ -37,12 +37,10 @@ const (
 
 // readSecrets reads the quorum's Secrets, the users' passwords and the record.
 func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (err error) {
-	sec, key := s.security, client.ObjectKeyFromObject(s.mq)
-	read := cachedSecrets{s.obs.Now, map[string]*corev1.Secret{}}
-	if v, ok := r.secrets.Load(key); ok && s.cached {
-		if kept := v.(cachedSecrets); s.obs.Now.Sub(kept.at).Abs() < r.next(secretsCacheTTL) {
-			read = cachedSecrets{kept.at, maps.Clone(kept.live)}
-		}
+	sec := s.security
+	read := cachedSecrets{at: s.obs.Now, live: map[string]*corev1.Secret{}}
+	if kept := r.quorums.get(s.mq).secrets; kept != nil && s.cached && s.obs.Now.Sub(kept.at).Abs() < r.next(secretsCacheTTL) {
+		read = cachedSecrets{at: kept.at, live: maps.Clone(kept.live)}
 	}
 	sec.live = read.live
 	if err := r.readSecret(ctx, s, access.AuthoritySecret(s.mq.Name)); err != nil {
@@ -75,7 +73,7 @@ func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (e
 			sec.facts.ServerSecret = secret.Data
 		}
 	}
-	r.secrets.Store(key, read)
+	r.quorums.update(s.mq, func(q *quorumState) { q.secrets = &read })
 	return nil
 }
 
@@ -131,7 +129,7 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (
 		return sec.problem
 	}
 	defer func() { errors.As(err, &sec.problem) }()
-	r.secrets.Delete(client.ObjectKeyFromObject(s.mq))
+	r.quorums.update(s.mq, func(q *quorumState) { q.secrets = nil })
 	defer r.refreshSecretVolumes(ctx, s, slices.DeleteFunc(slices.Clone(s.mounting), func(id int32) bool { return !sec.unwritten(id) }))
 	var errs []error
 	clockChecked := false

@@ -6,14 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
-)
-
-// Values of status.Member.Role.
-const (
-	roleLeader   = "Leader"
-	roleFollower = "Follower"
 )
 
 // viewOf combines the members' responses, and returns nil if no voter responded. The leader is the
@@ -52,7 +47,7 @@ func unreachableLeader(answers []*status.Member) *plan.FollowedLeader {
 	}
 	var leader *plan.FollowedLeader
 	for _, m := range answers {
-		if !m.IsVoter || m.Role != roleFollower || m.Leader == nil || m.Leader.Epoch != epoch {
+		if !m.IsVoter || m.Role != poll.RoleFollower || m.Leader == nil || m.Leader.Epoch != epoch {
 			continue
 		}
 		if slices.ContainsFunc(answers, func(other *status.Member) bool { return other.NodeID == m.Leader.NodeID }) {
@@ -66,7 +61,7 @@ func unreachableLeader(answers []*status.Member) *plan.FollowedLeader {
 
 // quorumView is viewOf without the members' uptime and disk state.
 func quorumView(answers []*status.Member, now time.Time) *plan.View {
-	leader := leaderOf(answers)
+	leader := poll.LeaderOf(answers)
 	if leader == nil {
 		return leaderless(answers, now)
 	}
@@ -81,7 +76,7 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 		VotersOffset: leader.VotersOffset, VotersCommitted: leader.VotersCommitted || leader.VotersOffset < 0,
 		ChangesVoters: slices.Contains(leader.Features, status.FeatureVoters),
 	}
-	if atDataLimit(leader) {
+	if poll.AtDataLimit(leader) {
 		v.DataLimit = leader.Disk.DataLimitBytes
 	}
 	if c := leader.VoterChange; c != nil {
@@ -100,22 +95,6 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 		}
 	}
 	return v
-}
-
-// atDataLimit reports whether a leader accepts only tombstones.
-func atDataLimit(leader *status.Member) bool {
-	return leader.Disk.DataLimitBytes > 0 && leader.Disk.DataBytes > leader.Disk.DataLimitBytes
-}
-
-// leaderOf returns the response of the leader with the highest epoch.
-func leaderOf(answers []*status.Member) *status.Member {
-	var leader *status.Member
-	for _, m := range answers {
-		if m.Role == roleLeader && (leader == nil || m.Epoch > leader.Epoch) {
-			leader = m
-		}
-	}
-	return leader
 }
 
 // leaderless returns the view when no leader has responded. It has the newest voter set that a voter

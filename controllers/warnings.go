@@ -41,15 +41,13 @@ type cachedWarnings map[types.UID]warning
 func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope) {
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
-	key := client.ObjectKeyFromObject(s.mq)
-	stored, _ := r.warnings.Load(key)
-	kept, _ := stored.(cachedWarnings)
+	kept := r.quorums.get(s.mq).warnings
 	next := cachedWarnings{}
 	read := func(uid types.UID, choose func([]eventsv1.Event) *eventsv1.Event) warning {
 		w, ok := kept[uid]
 		if !ok || s.obs.Now.Sub(w.read) >= warningPeriod {
 			w = warning{read: s.obs.Now}
-			if e := choose(r.eventsOf(ctx, key.Namespace, uid)); e != nil {
+			if e := choose(r.eventsOf(ctx, s.mq.Namespace, uid)); e != nil {
 				w.word, w.sentence = e.Reason, shortNote(e.Note)
 			}
 		}
@@ -92,7 +90,7 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 			s.backup.warning.word, s.backup.warning.sentence = why(p.UID, "", p.CreationTimestamp.Time)
 		}
 	}
-	r.warnings.Store(key, next)
+	r.quorums.update(s.mq, func(q *quorumState) { q.warnings = next })
 }
 
 // eventsOf returns an object's events, newest first. Errors are ignored.

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -45,7 +45,7 @@ type feed struct {
 // list is used if the API server cannot stream the initial objects. It asks for the newest state, whatever the informer
 // wants, because the API server ignores the limit for resource version 0.
 func (f feed) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
-	list, err := inPages(slimForCache, func(next string) (runtime.Object, error) {
+	list, err := inPages(SlimForCache, func(next string) (runtime.Object, error) {
 		return f.from.ListWithContext(ctx, metav1.ListOptions{Limit: objectsPerPage, Continue: next})
 	})
 	if err != nil {

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -32,12 +32,13 @@ const (
 	annotationStub = "kraft-operator.io/stub"
 )
 
-var errObjectsTooLarge = fmt.Errorf("the objects of one kind with this quorum's label %s hold more than %d MiB, so the operator leaves the quorum "+
+// ErrObjectsTooLarge fails a list whose stubs stand for more bytes than one reconcile may hold.
+var ErrObjectsTooLarge = fmt.Errorf("the objects of one kind with this quorum's label %s hold more than %d MiB, so the operator leaves the quorum "+
 	"as it is. Remove that label from foreign objects, or shorten their labels and annotations", v1alpha1.LabelQuorum, listedBytesMax>>20)
 
-// slimForCache returns what the cache keeps of an object. It may modify the object.
-func slimForCache(obj client.Object) client.Object {
-	slim(obj)
+// SlimForCache returns what the cache keeps of an object. It may modify the object.
+func SlimForCache(obj client.Object) client.Object {
+	Slim(obj)
 	if !oversized(obj) {
 		return obj
 	}
@@ -76,7 +77,11 @@ func sizeOf(obj client.Object) int {
 	return len(encoded)
 }
 
-// withoutStubs is a client that reads from the cache, and replaces each stub with the object from the API server.
+// WithoutStubs returns a client that reads from the cache, and replaces each stub with the object from the API server.
+func WithoutStubs(cached client.Client, api client.Reader) client.Client {
+	return withoutStubs{Client: cached, api: api}
+}
+
 type withoutStubs struct {
 	client.Client
 	api client.Reader
@@ -93,11 +98,12 @@ func (c withoutStubs) List(ctx context.Context, list client.ObjectList, options 
 	if err := c.Client.List(ctx, list, options...); err != nil {
 		return err
 	}
-	return replaceStubs(ctx, c.api, list)
+	return ReplaceStubs(ctx, c.api, list)
 }
 
-// replaceStubs fails if an object is gone. The cache then shows that soon, and the reconcile is retried.
-func replaceStubs(ctx context.Context, api client.Reader, list client.ObjectList) error {
+// ReplaceStubs reads the objects of a list's stubs from the API server. It fails if an object is gone. The cache then shows
+// that soon, and the reconcile is retried.
+func ReplaceStubs(ctx context.Context, api client.Reader, list client.ObjectList) error {
 	bytes := 0
 	return meta.EachListItem(list, func(item runtime.Object) error {
 		obj := item.(client.Object)
@@ -109,7 +115,7 @@ func replaceStubs(ctx context.Context, api client.Reader, list client.ObjectList
 		}
 		bytes += sizeOf(obj)
 		if bytes > listedBytesMax {
-			return errObjectsTooLarge
+			return ErrObjectsTooLarge
 		}
 		return nil
 	})
@@ -122,12 +128,12 @@ func replaceStub(ctx context.Context, api client.Reader, obj client.Object) erro
 	if err := api.Get(ctx, client.ObjectKeyFromObject(obj), obj); err != nil {
 		return err
 	}
-	slim(obj)
+	Slim(obj)
 	return nil
 }
 
-// loadRevision reads the content that slim has removed from a large revision. A reconcile needs that of few revisions.
-func loadRevision(ctx context.Context, api client.Reader, rev *appsv1.ControllerRevision) error {
+// LoadRevision reads the content that Slim has removed from a large revision. A reconcile needs that of few revisions.
+func LoadRevision(ctx context.Context, api client.Reader, rev *appsv1.ControllerRevision) error {
 	if rev.Data.Raw != nil {
 		return nil
 	}

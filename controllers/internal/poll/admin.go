@@ -1,4 +1,4 @@
-package controllers
+package poll
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	quorum "github.com/kraft-operator/kraft-operator/quorum/client"
@@ -25,8 +26,11 @@ type Target struct {
 	TLS    *tls.Config // the operator's client certificate and the member's CA; nil for plaintext
 }
 
-// QuorumAdmin is what the reconciler needs from a running quorum.
-type QuorumAdmin interface {
+// BackupTarget returns the target for the backup's Pod.
+func BackupTarget(ip string) Target { return Target{NodeID: v1alpha1.BackupNodeID, IP: ip} }
+
+// Admin is what the reconciler needs from a running quorum.
+type Admin interface {
 	// Look requests the status of all targets concurrently. The responses are in the targets' order, with
 	// nil for a member that did not respond in time.
 	Look(ctx context.Context, targets []Target) []*status.Member
@@ -40,9 +44,9 @@ type QuorumAdmin interface {
 }
 
 const (
-	// statusTimeout limits one status request, so that a slow member does not delay the others' responses. It
+	// StatusTimeout limits one status request, so that a slow member does not delay the others' responses. It
 	// grows while the operator is short of CPU: see withStatusTimeout.
-	statusTimeout = time.Second
+	StatusTimeout = time.Second
 	// requestTimeout limits every request. A request for a handoff only starts it, and the result is polled later.
 	requestTimeout = 5 * time.Second
 )
@@ -51,13 +55,13 @@ const (
 // all text in the responses.
 type admin struct{ client *quorum.Client }
 
-// NewAdmin returns a QuorumAdmin that dials with the given function, or with the default dialer if it
+// NewAdmin returns an Admin that dials with the given function, or with the default dialer if it
 // is nil.
-func NewAdmin(dial quorum.DialFunc) QuorumAdmin {
+func NewAdmin(dial quorum.DialFunc) Admin {
 	return admin{&quorum.Client{Dial: dial, Timeout: requestTimeout}}
 }
 
-// withStatusTimeout returns a context that ends after statusTimeout, plus the time that ten calls of yield take.
+// withStatusTimeout returns a context that ends after StatusTimeout, plus the time that ten calls of yield take.
 // With runtime.Gosched, that is how long a goroutine waits ten times for the CPU, which is more often than a
 // request does. An operator that is short of CPU thus does not mistake its own delays for a silent member.
 func withStatusTimeout(ctx context.Context, yield func()) (context.Context, context.CancelFunc) {
@@ -69,7 +73,7 @@ func withStatusTimeout(ctx context.Context, yield func()) (context.Context, cont
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(statusTimeout / steps): //nolint:forbidigo // its test runs in virtual time
+			case <-time.After(StatusTimeout / steps): //nolint:forbidigo // its test runs in virtual time
 				yield()
 			}
 		}

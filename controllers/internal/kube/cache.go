@@ -1,10 +1,9 @@
-package controllers
+package kube
 
 import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"unique"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -47,13 +46,13 @@ func CacheOptions(namespaces map[string]cache.Config) cache.Options {
 
 func transform(obj any) (any, error) {
 	if o, ok := obj.(client.Object); ok {
-		return slimForCache(o), nil
+		return SlimForCache(o), nil
 	}
 	return obj, nil
 }
 
-// slim removes the fields that the reconciler never reads from an object. Applying it again changes nothing.
-func slim(obj client.Object) {
+// Slim removes the fields that the reconciler never reads from an object. Applying it again changes nothing.
+func Slim(obj client.Object) {
 	managed := obj.GetManagedFields()
 	obj.SetManagedFields(nil)
 	switch o := obj.(type) {
@@ -69,14 +68,12 @@ func slim(obj client.Object) {
 		slimMetadata(&o.ObjectMeta)
 	case *corev1.Pod:
 		slimPod(o)
-	case *corev1.PersistentVolumeClaim:
-		o.Spec.Resources.Requests, o.Status.Capacity = sharedSize(o.Spec.Resources.Requests), sharedSize(o.Status.Capacity)
 	case *corev1.ConfigMap:
 		slimConfigMap(o)
 	case *appsv1.ControllerRevision:
 		slimMetadata(&o.ObjectMeta, v1alpha1.AnnotationVotersRevision)
 		if len(o.Data.Raw) > cachedBytesMax-revisionMetadataBytes {
-			o.Data.Raw = nil // see loadRevision
+			o.Data.Raw = nil // see LoadRevision
 		}
 	}
 	obj.SetLabels(interned(obj.GetLabels()))
@@ -122,7 +119,7 @@ func slimConfigMap(cm *corev1.ConfigMap) {
 	cm.Data = resources.ClusterIDOnly(cm.Data)
 }
 
-// slimPod keeps the fields that pods.go reads, and the volumes that name the Pod's PVC and Secret.
+// slimPod keeps the fields that the reconciler reads, and the volumes that name the Pod's PVC and Secret.
 func slimPod(pod *corev1.Pod) {
 	maps.DeleteFunc(pod.Annotations, func(key, _ string) bool { return !strings.HasPrefix(key, v1alpha1.GroupVersion.Group+"/") })
 	s := &pod.Spec
@@ -146,22 +143,6 @@ func slimPod(pod *corev1.Pod) {
 // only filters a list into a new slice, so that the original can be freed.
 func only[T any](list []T, keep func(T) bool) []T {
 	return append([]T(nil), slices.DeleteFunc(list, func(v T) bool { return !keep(v) })...)
-}
-
-// lastSize is the most recent result of sharedSize.
-var lastSize atomic.Pointer[corev1.ResourceList]
-
-// sharedSize lets consecutive PVCs of the same size share one map, which saves more than 512 bytes
-// each.
-func sharedSize(size corev1.ResourceList) corev1.ResourceList {
-	if len(size) == 0 {
-		return size
-	}
-	if last := lastSize.Load(); last != nil && maps.Equal(*last, size) {
-		return *last
-	}
-	lastSize.Store(&size)
-	return size
 }
 
 // interned deduplicates label and annotation strings, most of which are the same on all objects.

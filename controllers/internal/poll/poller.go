@@ -1,4 +1,4 @@
-package controllers
+package poll
 
 import (
 	"context"
@@ -11,11 +11,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// poller requests the status of the members and the backup in the background, so that a Pod that hangs does
+// Poller requests the status of the members and the backup in the background, so that a Pod that hangs does
 // not occupy a reconcile worker. Members send no watch events, so the poller takes their place: it enqueues a
 // quorum whenever it has new responses, and that reconcile schedules the next poll.
-type poller struct {
-	admin QuorumAdmin
+type Poller struct {
+	admin       Admin
+	quietPeriod time.Duration
 	// slots is a semaphore that limits concurrent polls. Without a limit, an operator that is short of CPU
 	// would time out on healthy members. A quorum in which a member missed the last poll takes no slot,
 	// because waiting for that member uses no CPU and must not delay other quorums.
@@ -29,44 +30,45 @@ type poller struct {
 
 // polled is the poller's state for one quorum.
 type polled struct {
-	last    poll
+	last    Round
 	unused  bool        // no reconcile has put the last poll's responses into the status yet
 	timer   *time.Timer // starts the next poll
 	running bool
 	serial  int // incremented to cancel a poll; a poll with an older value drops its result
 }
 
-// poll holds the responses of some members and the backup, with nil for those that did not respond.
-type poll struct {
-	targets   []Target
-	responses []*status.Member
-	backupIP  string // "" if no backup runs
-	backup    *status.Backup
+// Round is one poll. It holds the responses of some members and the backup, with nil for those that did not respond.
+type Round struct {
+	Targets   []Target
+	Responses []*status.Member
+	BackupIP  string // "" if no backup runs
+	Backup    *status.Backup
 }
 
 // missed reports whether a Pod did not respond.
-func (p poll) missed() bool {
-	return slices.Contains(p.responses, nil) || p.backupIP != "" && p.backup == nil
+func (p Round) missed() bool {
+	return slices.Contains(p.Responses, nil) || (p.BackupIP != "" && p.Backup == nil)
 }
 
-func newPoller(admin QuorumAdmin, slots int) *poller {
-	return &poller{admin: admin, slots: make(chan struct{}, slots), quorums: map[types.NamespacedName]*polled{}}
+// New returns a Poller that polls at most slots quorums at once, and a steady quorum in full once per quietPeriod.
+func New(admin Admin, slots int, quietPeriod time.Duration) *Poller {
+	return &Poller{admin: admin, quietPeriod: quietPeriod, slots: make(chan struct{}, slots), quorums: map[types.NamespacedName]*polled{}}
 }
 
-// start enables polling until ctx ends.
-func (p *poller) start(ctx context.Context, enqueue func(types.NamespacedName)) {
+// Start enables polling until ctx ends.
+func (p *Poller) Start(ctx context.Context, enqueue func(types.NamespacedName)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ctx, p.enqueue = ctx, enqueue
 }
 
-// responses returns the latest responses in the order of targets. They are current if they cover all
+// Responses returns the latest responses in the order of targets. They are current if they cover all
 // targets and no reconcile has used them for the status yet.
-func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*status.Member, current bool) {
+func (p *Poller) Responses(key types.NamespacedName, targets []Target) (_ []*status.Member, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.quorums[key]
-	if q == nil || q.last.responses == nil {
+	if q == nil || q.last.Responses == nil {
 		return nil, len(targets) == 0
 	}
 	responses, current := make([]*status.Member, len(targets)), q.unused
@@ -74,8 +76,8 @@ func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*sta
 		same := func(old Target) bool {
 			return old.NodeID == t.NodeID && old.IP == t.IP && (old.TLS == nil) == (t.TLS == nil)
 		}
-		if at := slices.IndexFunc(q.last.targets, same); at >= 0 {
-			responses[i] = q.last.responses[at]
+		if at := slices.IndexFunc(q.last.Targets, same); at >= 0 {
+			responses[i] = q.last.Responses[at]
 		} else {
 			current = false
 		}
@@ -83,19 +85,19 @@ func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*sta
 	return responses, current
 }
 
-// backup returns the latest response of the backup at an address, and whether the last poll included it.
-func (p *poller) backup(key types.NamespacedName, ip string) (_ *status.Backup, polled bool) {
+// Backup returns the latest response of the backup at an address, and whether the last poll included it.
+func (p *Poller) Backup(key types.NamespacedName, ip string) (_ *status.Backup, polled bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if q := p.quorums[key]; q != nil && q.last.backupIP == ip {
-		return q.last.backup, true
+	if q := p.quorums[key]; q != nil && q.last.BackupIP == ip {
+		return q.last.Backup, true
 	}
 	return nil, false
 }
 
-// reported records that a reconcile has used these responses for the status. It cancels any scheduled
+// Reported records that a reconcile has used these responses for the status. It cancels any scheduled
 // or running poll, because the result of a running one could be older than these responses.
-func (p *poller) reported(key types.NamespacedName, last poll) {
+func (p *Poller) Reported(key types.NamespacedName, last Round) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.quorum(key)
@@ -103,9 +105,9 @@ func (p *poller) reported(key types.NamespacedName, last poll) {
 	q.last, q.unused = last, false
 }
 
-// schedule polls the targets and the backup after a delay, instead of at the time that was scheduled before.
+// Schedule polls the targets and the backup after a delay, instead of at the time that was scheduled before.
 // It does nothing while a poll is running, because that one will trigger a reconcile.
-func (p *poller) schedule(key types.NamespacedName, targets []Target, backupIP string, delay time.Duration) {
+func (p *Poller) Schedule(key types.NamespacedName, targets []Target, backupIP string, delay time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.quorum(key)
@@ -113,19 +115,19 @@ func (p *poller) schedule(key types.NamespacedName, targets []Target, backupIP s
 		return
 	}
 	q.cancel()
-	serial, next := q.serial, poll{targets: targets, backupIP: backupIP}
+	serial, next := q.serial, Round{Targets: targets, BackupIP: backupIP}
 	q.timer = time.AfterFunc(delay, func() { p.poll(key, q, serial, next) }) //nolint:forbidigo // its tests run in virtual time
 }
 
-// forget stops polling a deleted quorum.
-func (p *poller) forget(key types.NamespacedName) {
+// Forget stops polling a deleted quorum.
+func (p *Poller) Forget(key types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.quorum(key).cancel()
 	delete(p.quorums, key)
 }
 
-func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll) {
+func (p *Poller) poll(key types.NamespacedName, q *polled, serial int, next Round) {
 	p.mu.Lock()
 	ctx := p.ctx
 	wanted := q.serial == serial
@@ -152,17 +154,17 @@ func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll
 }
 
 // ask asks the members and the backup at the same time, and fills in their responses.
-func (p *poller) ask(ctx context.Context, next poll) poll {
+func (p *Poller) ask(ctx context.Context, next Round) Round {
 	var wg sync.WaitGroup
-	if next.backupIP != "" {
-		wg.Go(func() { next.backup = p.admin.Backup(ctx, backupTarget(next.backupIP)) })
+	if next.BackupIP != "" {
+		wg.Go(func() { next.Backup = p.admin.Backup(ctx, BackupTarget(next.BackupIP)) })
 	}
-	next.responses = p.admin.Look(ctx, next.targets)
+	next.Responses = p.admin.Look(ctx, next.Targets)
 	wg.Wait()
 	return next
 }
 
-func (p *poller) quorum(key types.NamespacedName) *polled {
+func (p *Poller) quorum(key types.NamespacedName) *polled {
 	if p.quorums[key] == nil {
 		p.quorums[key] = &polled{}
 	}

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -16,9 +16,9 @@ const listTurnTimeout = 2 * time.Second
 
 var errListBusy = errors.New("the list for another quorum takes long: delete the namespace's QuorumRecoveries that are no longer needed")
 
-// recoveryLists lets the quorums of a namespace share one list of its QuorumRecoveries. Otherwise a team with large
+// RecoveryLists lets the quorums of a namespace share one list of its QuorumRecoveries. Otherwise a team with large
 // recoveries and many quorums would occupy all workers. The zero value is ready to use.
-type recoveryLists struct {
+type RecoveryLists struct {
 	byNamespace sync.Map // a *recoveryList
 }
 
@@ -28,11 +28,11 @@ type recoveryList struct {
 	err   error
 }
 
-// get returns the recoveries of a namespace. The caller must not change them.
+// Get returns the recoveries of a namespace. The caller must not change them.
 //
 // A list is reused for twice as long as it took, which is normally a few milliseconds. A slow list outlasts the members'
 // status, so the reconcile that waited for it can decide nothing, and the next one must not wait again.
-func (l *recoveryLists) get(ctx context.Context, api client.Reader, namespace string) ([]v1alpha1.QuorumRecovery, error) {
+func (l *RecoveryLists) Get(ctx context.Context, api client.Reader, namespace string) ([]v1alpha1.QuorumRecovery, error) {
 	stored, shared := l.byNamespace.LoadOrStore(namespace, &recoveryList{done: make(chan struct{})})
 	list := stored.(*recoveryList)
 	if shared {
@@ -46,8 +46,8 @@ func (l *recoveryLists) get(ctx context.Context, api client.Reader, namespace st
 	defer close(list.done)
 	expire := func() { l.byNamespace.CompareAndDelete(namespace, list) }
 	began := time.Now() //nolint:forbidigo // its tests run in virtual time
-	found, err := listInPages[v1alpha1.QuorumRecoveryList](ctx, api, func(obj client.Object) client.Object {
-		slim(obj)
+	found, err := ListInPages[v1alpha1.QuorumRecoveryList](ctx, api, func(obj client.Object) client.Object {
+		Slim(obj)
 		return obj
 	}, client.InNamespace(namespace))
 	if err != nil {
@@ -60,5 +60,5 @@ func (l *recoveryLists) get(ctx context.Context, api client.Reader, namespace st
 	return list.items, nil
 }
 
-// forget makes the next call of get list again. Call it after a write.
-func (l *recoveryLists) forget(namespace string) { l.byNamespace.Delete(namespace) }
+// Forget makes the next call of Get list again. Call it after a write.
+func (l *RecoveryLists) Forget(namespace string) { l.byNamespace.Delete(namespace) }

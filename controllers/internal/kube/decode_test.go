@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"fmt"
@@ -115,7 +115,7 @@ func TestRecoveryWithABadTimeStaysComplete(t *testing.T) {
 	if err := c.List(t.Context(), &list); err != nil {
 		t.Fatal(err)
 	}
-	if q := &list.Items[0]; !complete(q) || q.Status.Conditions[0].LastTransitionTime.IsZero() {
+	if q := &list.Items[0]; !meta.IsStatusConditionTrue(q.Status.Conditions, v1alpha1.ConditionComplete) || q.Status.Conditions[0].LastTransitionTime.IsZero() {
 		t.Errorf("got %+v, want a complete recovery whose status can be written", q.Status)
 	}
 }

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -18,7 +18,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
 // oneObject is a client that has one object, and counts how often it is read.
@@ -75,11 +74,11 @@ func TestCacheKeepsLittleOfLargeObjects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clone := func(o client.Object) client.Object { return o.DeepCopyObject().(client.Object) }
-			cached := slimForCache(clone(test.object))
+			cached := SlimForCache(clone(test.object))
 			if encoded, _ := json.Marshal(cached); len(encoded) > 1<<10 {
 				t.Errorf("the cache keeps %d bytes", len(encoded))
 			}
-			if diff := cmp.Diff(cached, slimForCache(clone(cached))); diff != "" { // an informer applies it twice
+			if diff := cmp.Diff(cached, SlimForCache(clone(cached))); diff != "" { // an informer applies it twice
 				t.Errorf("-once +twice\n%.1000s", diff)
 			}
 			api, got := &oneObject{object: test.object}, clone(cached)
@@ -98,37 +97,14 @@ func TestCacheKeepsLittleOfLargeObjects(t *testing.T) {
 
 func TestListOfLargeObjectsIsRefusedEarly(t *testing.T) {
 	record := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x-identity"}, Data: map[string]string{"image": strings.Repeat("x", 1_000_000)}}
-	for count, want := range map[int]error{8: nil, 250: errObjectsTooLarge} {
+	for count, want := range map[int]error{8: nil, 250: ErrObjectsTooLarge} {
 		var list corev1.ConfigMapList
 		for range count {
-			list.Items = append(list.Items, *slimForCache(record.DeepCopy()).(*corev1.ConfigMap))
+			list.Items = append(list.Items, *SlimForCache(record.DeepCopy()).(*corev1.ConfigMap))
 		}
 		api := &oneObject{object: record}
-		if err := replaceStubs(t.Context(), api, &list); !errors.Is(err, want) || api.reads > 9 {
+		if err := ReplaceStubs(t.Context(), api, &list); !errors.Is(err, want) || api.reads > 9 {
 			t.Errorf("%d objects: got %v after %d requests, want %v", count, err, api.reads, want)
 		}
-	}
-}
-
-func TestLargeRevisionIsReadWhenNeeded(t *testing.T) {
-	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "q"}}
-	mq.Spec.PodTemplate = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"metadata":{"annotations":{"a":%q}}}`, strings.Repeat("x", 60_000))}
-	const cluster = "5L6g3nShT-eMCtK--X86sw"
-	rendered, err := resources.Render(mq, cluster, "image")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rev := resources.Revision(mq, rendered, 1)
-	api := &oneObject{object: rev}
-	s := &scope{mq: mq, revisions: []appsv1.ControllerRevision{*slimForCache(rev.DeepCopy()).(*appsv1.ControllerRevision)}}
-	s.load = func(rev *appsv1.ControllerRevision) error { return loadRevision(t.Context(), api, rev) }
-	for range 2 {
-		if got := s.stored(rev.Name); got == nil || got.Voter.Annotations["a"] != rendered.Voter.Annotations["a"] || api.reads != 1 {
-			t.Fatalf("the content is missing, or took %d requests: %v", api.reads, s.loadErr)
-		}
-	}
-	config := slimForCache(resources.Config(mq, rev.Name, rendered))
-	if !resources.Configures(config, cluster) || resources.Configures(config, "other") {
-		t.Errorf("the cached ConfigMap does not tell its cluster: %v", config)
 	}
 }

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -24,9 +24,9 @@ func (slowNamespace) List(ctx context.Context, _ client.ObjectList, options ...c
 
 func TestSlowRecoveriesOccupyOneWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var lists recoveryLists
+		var lists RecoveryLists
 		list := func(namespace string) error {
-			_, err := lists.get(t.Context(), slowNamespace{}, namespace)
+			_, err := lists.Get(t.Context(), slowNamespace{}, namespace)
 			return err
 		}
 		go func() { _ = list("slow") }()
@@ -44,11 +44,11 @@ func TestSlowRecoveriesOccupyOneWorker(t *testing.T) {
 // The members' status is stale after a slow list. If every reconcile waited for one, the quorum would never be Ready.
 func TestSlowListOfRecoveriesServesTheNextReconciles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var lists recoveryLists
+		var lists RecoveryLists
 		wantWait := func(when string, want time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if _, err := lists.get(t.Context(), slowNamespace{}, "slow"); err != nil || time.Since(began) != want {
+			if _, err := lists.Get(t.Context(), slowNamespace{}, "slow"); err != nil || time.Since(began) != want {
 				t.Errorf("%s: waited %v with the error %v, want %v and none", when, time.Since(began), err, want)
 			}
 		}
@@ -57,7 +57,7 @@ func TestSlowListOfRecoveriesServesTheNextReconciles(t *testing.T) {
 		wantWait("soon afterwards", 0)
 		time.Sleep(2 * slowList)
 		wantWait("later", slowList)
-		lists.forget("slow")
+		lists.Forget("slow")
 		wantWait("after a write", slowList)
 	})
 }

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/jsoncheck"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 )
 
 // client-go decodes a list or a watch as a whole, so one value that Go cannot decode would hide all quorums. The API
@@ -23,6 +24,9 @@ import (
 
 // annotationUndecodable exists only in memory. It names the values that were removed from an object's spec.
 const annotationUndecodable = "kraft-operator.io/undecodable"
+
+// undecodableBytesMax limits that annotation, which ends up in a condition and an event.
+const undecodableBytesMax = 1024
 
 // DecodeEachObject returns a copy of config whose clients can read every MetadataQuorum and QuorumRecovery. An object
 // lacks the values that cannot be decoded, so check SpecError before you act on a spec, and never write one back.
@@ -158,7 +162,7 @@ func decodableAs[T any](object []byte) ([]byte, error) {
 		}
 		delete(meta.Annotations, annotationUndecodable)
 		if len(ofSpec) > 0 {
-			metav1.SetMetaDataAnnotation(&meta, annotationUndecodable, shortNote(strings.Join(ofSpec, "; ")))
+			metav1.SetMetaDataAnnotation(&meta, annotationUndecodable, printable.Cut(strings.Join(ofSpec, "; "), undecodableBytesMax))
 		}
 		return json.Marshal(&meta)
 	})

@@ -1,4 +1,4 @@
-package controllers
+package kube
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 // objectsPerPage is small, because each of a team's objects can have 1.5 MiB.
 const objectsPerPage = 10
 
-// listInPages lists objects from the API server, and holds only one page of them in full. keep returns what to keep
+// ListInPages lists objects from the API server, and holds only one page of them in full. keep returns what to keep
 // of an object, or nil.
-func listInPages[T any, L interface {
+func ListInPages[T any, L interface {
 	*T
 	client.ObjectList
 }](ctx context.Context, from client.Reader, keep func(client.Object) client.Object, options ...client.ListOption) (L, error) {

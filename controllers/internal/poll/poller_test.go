@@ -1,4 +1,4 @@
-package controllers
+package poll
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 
 // slowMembers respond after 10 ms, except those at the address "hangs".
 type slowMembers struct {
-	QuorumAdmin
+	Admin
 	running atomic.Int32
 }
 
@@ -24,7 +24,7 @@ func (m *slowMembers) Look(_ context.Context, targets []Target) []*status.Member
 	m.running.Add(1)
 	defer m.running.Add(-1)
 	if targets[0].IP == "hangs" {
-		time.Sleep(statusTimeout)
+		time.Sleep(StatusTimeout)
 		return []*status.Member{nil}
 	}
 	time.Sleep(10 * time.Millisecond)
@@ -33,14 +33,14 @@ func (m *slowMembers) Look(_ context.Context, targets []Target) []*status.Member
 
 func (m *slowMembers) Backup(_ context.Context, pod Target) *status.Backup {
 	if pod.IP == "hangs" {
-		time.Sleep(statusTimeout)
+		time.Sleep(StatusTimeout)
 		return nil
 	}
 	return &status.Backup{Reason: status.BackupCurrent}
 }
 
 type pollerTest struct {
-	*poller
+	*Poller
 	members  slowMembers
 	enqueued sync.Map // quorum → *atomic.Int32
 }
@@ -48,8 +48,8 @@ type pollerTest struct {
 func startPoller(t *testing.T, slots int) *pollerTest {
 	t.Helper()
 	p := &pollerTest{}
-	p.poller = newPoller(&p.members, slots)
-	p.start(t.Context(), func(key types.NamespacedName) { p.count(key).Add(1) })
+	p.Poller = New(&p.members, slots, quietPeriod)
+	p.Start(t.Context(), func(key types.NamespacedName) { p.count(key).Add(1) })
 	return p
 }
 
@@ -72,21 +72,21 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 		p, key := startPoller(t, 1), quorumKey(0)
 		expect := func(when string, targets []Target, want bool) {
 			t.Helper()
-			if _, current := p.responses(key, targets); current != want {
+			if _, current := p.Responses(key, targets); current != want {
 				t.Errorf("%s: current is %t, want %t", when, current, want)
 			}
 		}
 		expect("before the first poll", healthy, false)
-		p.schedule(key, healthy, "", time.Hour)
-		p.schedule(key, healthy, "", 0)
+		p.Schedule(key, healthy, "", time.Hour)
+		p.Schedule(key, healthy, "", 0)
 		pass(2 * time.Hour)
 		if n := p.count(key).Load(); n != 1 {
 			t.Errorf("enqueued %d times, want once", n)
 		}
 		expect("after a poll", healthy, true)
 		expect("for a new Pod", []Target{{IP: "10.0.0.2"}}, false)
-		responses, _ := p.responses(key, healthy)
-		p.reported(key, poll{targets: healthy, responses: responses})
+		responses, _ := p.Responses(key, healthy)
+		p.Reported(key, Round{Targets: healthy, Responses: responses})
 		expect("after a reconcile", healthy, false)
 	})
 }
@@ -94,13 +94,13 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 func TestAPollIsDroppedAfterNewerResponsesOrADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPoller(t, 2)
-		p.schedule(quorumKey(0), hanging, "", 0)
-		p.schedule(quorumKey(1), hanging, "", 0)
-		pass(statusTimeout / 2)
-		p.reported(quorumKey(0), poll{targets: hanging, responses: []*status.Member{{}}})
-		p.forget(quorumKey(1))
-		pass(statusTimeout)
-		responses, _ := p.responses(quorumKey(0), hanging)
+		p.Schedule(quorumKey(0), hanging, "", 0)
+		p.Schedule(quorumKey(1), hanging, "", 0)
+		pass(StatusTimeout / 2)
+		p.Reported(quorumKey(0), Round{Targets: hanging, Responses: []*status.Member{{}}})
+		p.Forget(quorumKey(1))
+		pass(StatusTimeout)
+		responses, _ := p.Responses(quorumKey(0), hanging)
 		if responses[0] == nil || p.count(quorumKey(1)).Load() > 0 || len(p.quorums) != 1 {
 			t.Errorf("the responses are %v, and the poller knows %d quorums", responses, len(p.quorums))
 		}
@@ -113,41 +113,41 @@ func TestPollsAreLimitedButSilentMembersDelayNoOtherQuorum(t *testing.T) {
 		p := startPoller(t, slots)
 		round := func() {
 			for i := range troubled {
-				p.schedule(quorumKey(i), hanging, "", 0)
+				p.Schedule(quorumKey(i), hanging, "", 0)
 			}
 			synctest.Wait()
 		}
 		if round(); p.members.running.Load() != slots {
 			t.Errorf("%d polls run at once, want %d", p.members.running.Load(), slots)
 		}
-		pass(troubled * statusTimeout)
+		pass(troubled * StatusTimeout)
 		round()
-		p.schedule(quorumKey(troubled), healthy, "", 0)
+		p.Schedule(quorumKey(troubled), healthy, "", 0)
 		if pass(20 * time.Millisecond); p.count(quorumKey(troubled)).Load() != 1 {
 			t.Error("the healthy quorum waits for those that are known to hang")
 		}
-		pass(statusTimeout)
+		pass(StatusTimeout)
 	})
 }
 
 func TestASilentBackupDelaysNoOtherQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPoller(t, 1)
-		p.schedule(quorumKey(0), healthy, "hangs", 0)
-		pass(2 * statusTimeout)
-		if state, polled := p.backup(quorumKey(0), "hangs"); state != nil || !polled {
+		p.Schedule(quorumKey(0), healthy, "hangs", 0)
+		pass(2 * StatusTimeout)
+		if state, polled := p.Backup(quorumKey(0), "hangs"); state != nil || !polled {
 			t.Errorf("the silent backup has the state %v, and polled is %t", state, polled)
 		}
-		p.schedule(quorumKey(0), healthy, "hangs", 0)
+		p.Schedule(quorumKey(0), healthy, "hangs", 0)
 		synctest.Wait()
-		p.schedule(quorumKey(1), healthy, "10.0.0.9", 0)
+		p.Schedule(quorumKey(1), healthy, "10.0.0.9", 0)
 		pass(20 * time.Millisecond)
-		if state, _ := p.backup(quorumKey(1), "10.0.0.9"); state == nil {
+		if state, _ := p.Backup(quorumKey(1), "10.0.0.9"); state == nil {
 			t.Error("the healthy quorum waits for a backup that is known to hang")
 		}
-		if _, polled := p.backup(quorumKey(1), "10.0.0.10"); polled {
+		if _, polled := p.Backup(quorumKey(1), "10.0.0.10"); polled {
 			t.Error("the response of the previous Pod counts for a new one")
 		}
-		pass(statusTimeout)
+		pass(StatusTimeout)
 	})
 }
