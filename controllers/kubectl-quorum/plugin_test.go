@@ -167,6 +167,7 @@ func TestPlugin(t *testing.T) {
 		{"append orders greeting hello", "appended at offset"},
 		{"put orders n seven --if-absent", "appended at offset"},
 		{"get orders n", "seven"},
+		{"delete orders n --prefix --yes --dry-run", "delete  n\n"},
 		{"delete orders n", "it deletes its key"},
 		{"list orders greet", "greeting\thello"},
 		{"read orders", "greeting\thello"},

@@ -75,6 +75,31 @@ func TestDeleteByPrefixSaysWhenItLeftTheFolder(t *testing.T) {
 	})
 }
 
+func TestDeleteWritesNothingInADryRun(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		const records = "f/a\t1\n$'f/x\\ny'\t2\nf-old/a\t3\n"
+		s.want(records, "append", 0, "")
+		for _, step := range []struct {
+			args, text string
+			code       int
+		}{
+			{args: "--prefix f", text: "delete  f-old/a\ndelete  f/a\ndelete  $'f/x\\ny'\nwould delete 3 keys (dry run: nothing was written)\nwarning: "},
+			{args: "--prefix g -o json", text: "{\n  \"deleted\": [],\n  \"dryRun\": true\n}"},
+			{args: "f/a", text: "delete  f/a\nwould delete 1 key"},
+			{args: "f/a -o json", text: "\"deleted\": [\n    \"f/a\"\n  ]"},
+			{args: "f/b", text: "would delete 0 keys"},
+			{args: "f/b --if-absent", text: "would delete 0 keys"},
+			{args: "f/a --if-value 1", text: "would delete 1 key"},
+			{args: "f/a --if-value 2", text: "has another value", code: 5},
+		} {
+			s.want("", "delete --dry-run "+step.args, step.code, step.text)
+		}
+		if got := s.want("", "read", 0, ""); got != records {
+			s.t.Errorf("the log has %q, want %q", got, records)
+		}
+	})
+}
+
 func TestPutNeverSilentlyDropsAValue(t *testing.T) {
 	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
 		s.want("piped", "put k -", 2, "use --value-file -")
@@ -105,7 +130,7 @@ func TestDeleteOfAPrefixIsRefusedBeyondOneBatch(t *testing.T) {
 			fmt.Fprintf(&lines, "f/%d%s\t1\n", i, strings.Repeat("x", 1<<20))
 		}
 		s.want(lines.String(), "append", 0, "9 records")
-		s.want("", "delete --prefix f/", 1, "quorum list --keys-only [PREFIX] | quorum append --input keys")
+		s.want("", "delete --prefix f/", 1, "quorum list --keys-only -- f/ | quorum append --input keys")
 		s.want(s.want("", "list --keys-only f/", 0, ""), "append --input keys", 0, "9 records")
 		if left := s.want("", "list", 0, ""); left != "" {
 			s.t.Errorf("%d keys are left", strings.Count(left, "\n"))

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openTerminal returns a pseudo-terminal, and a function that closes it and returns what it has shown.
-func openTerminal(t *testing.T) (terminal *os.File, shown func() string) {
+// openTerminal returns a pseudo-terminal with input that is already typed, and a function that closes it and returns what it has shown.
+func openTerminal(t *testing.T, typed string) (terminal *os.File, shown func() string) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -25,6 +25,9 @@ func openTerminal(t *testing.T) (terminal *os.File, shown func() string) {
 	}
 	if err == nil {
 		terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	}
+	if err == nil {
+		_, err = master.WriteString(typed)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +52,7 @@ func TestControlCharactersReachPipesButNoTerminal(t *testing.T) {
 		t.Fatalf("format: %s", format.Stderr)
 	}
 	for stream, arg := range map[string]string{"standard output": dir, "standard error": dir + "/missing"} {
-		terminal, shown := openTerminal(t)
+		terminal, shown := openTerminal(t, "")
 		cmd := process(t, "verify", arg)
 		cmd.Stdout, cmd.Stderr = terminal, terminal
 		_ = cmd.Run()

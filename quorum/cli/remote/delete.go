@@ -4,16 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	batches "github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
+type deleteFlags struct {
+	byPrefix, dryRun, yes bool
+	condition             *condition
+	output                *program.Output
+}
+
 func newDelete(e *Env) *cobra.Command {
-	var byPrefix bool
+	var f deleteFlags
 	cmd := &cobra.Command{
 		Use:        "delete KEY",
 		Short:      "Delete a key",
@@ -22,77 +31,143 @@ func newDelete(e *Env) *cobra.Command {
 in the log until it is compacted.
 
 With --prefix it reads the keys that start with KEY, and deletes them in one transaction of at most 8 MiB. A key that is
-created meanwhile stays.` + conditionHelp,
+created meanwhile stays. The prefix "flags" also matches "flags-old/x", so end a folder's name with a slash. In a terminal, the
+command names such neighbors and asks first. With --yes, -o json or a redirected stream, it deletes them and warns.` + conditionHelp,
 		Example: `  quorum delete flags/old --bootstrap-server 127.0.0.1:9092
+  quorum delete --prefix flags/ --dry-run --bootstrap-server 127.0.0.1:9092
   quorum delete --prefix flags/ --bootstrap-server 127.0.0.1:9092`,
 	}
 	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
-	cmd.Flags().BoolVar(&byPrefix, "prefix", false, "delete all keys that start with KEY")
-	c, o := conditionFlags(cmd), program.OutputFlag(cmd)
+	cmd.Flags().BoolVar(&f.byPrefix, "prefix", false, "delete all keys that start with KEY")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only list the keys that would be deleted")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask before deleting the neighbors of a folder")
+	f.condition, f.output = conditionFlags(cmd), program.OutputFlag(cmd)
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
-		case byPrefix && c.isSet():
+		case f.byPrefix && f.condition.isSet():
 			return errors.New("--prefix cannot be combined with the --if flags, which apply to one key")
-		case byPrefix && len(args) == 1 && args[0] == "":
-			return errors.New("the prefix is empty, and would match every key: to delete all, run " + deleteInSteps)
+		case f.byPrefix && len(args) == 1 && args[0] == "":
+			return errors.New("the prefix is empty, and would match every key: to delete all, run quorum list --keys-only | quorum append --input keys")
 		}
 		return oneKey(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if byPrefix {
-			return deletePrefix(cmd.Context(), e, r, args[0], *o)
+		if f.byPrefix {
+			return r.deletePrefix(cmd.Context(), args[0], f)
 		}
-		if !c.isSet() {
-			t, err := r.openTableKeeping(cmd.Context(), args[0], noValues)
-			if err != nil {
-				return err
-			}
-			t.Close()
-			if _, exists := t.Get(args[0]); !exists {
-				warn(e, missingKeyHint(t, args[0], "delete --prefix"))
-				return printResult(e, *o, nothingAppended, fmt.Sprintf("key %q does not exist: nothing was deleted", args[0]))
-			}
-		}
-		return runPut(cmd.Context(), e, r, appendFlags{tombstone: true}, args, c, *o)
+		return r.deleteKey(cmd.Context(), args[0], f)
 	}
 	return cmd
 }
 
-const deleteInSteps = "quorum list --keys-only [PREFIX] | quorum append --input keys"
-
 var nothingAppended = appended{FirstOffset: -1, LastOffset: -1}
 
-func deletePrefix(ctx context.Context, e *Env, r *remote, prefix string, o program.Output) error {
+func (r *remote) deleteKey(ctx context.Context, key string, f deleteFlags) error {
+	write := func() error {
+		return runPut(ctx, r.env, r, appendFlags{tombstone: true}, []string{key}, f.condition, *f.output)
+	}
+	conditional := f.condition.isSet()
+	if conditional && !f.dryRun {
+		return write()
+	}
+	t, err := r.openTableKeeping(ctx, key, func(found string) bool { return conditional && found == key })
+	if err != nil {
+		return err
+	}
+	t.Close()
+	current, exists := t.Get(key)
+	if conditional {
+		if err := f.condition.check(key, current, exists); err != nil {
+			return err
+		}
+	}
+	if !exists {
+		warn(r.env, missingKeyHint(t, key, "delete --prefix"))
+	}
+	switch {
+	case f.dryRun && exists:
+		return printDryRun(r.env, *f.output, []string{key})
+	case f.dryRun:
+		return printDryRun(r.env, *f.output, nil)
+	case !exists:
+		return printResult(r.env, *f.output, nothingAppended, fmt.Sprintf("key %q does not exist: nothing was deleted", key))
+	}
+	return write()
+}
+
+func (r *remote) deletePrefix(ctx context.Context, prefix string, f deleteFlags) error {
+	e := r.env
 	t, err := r.openTableKeeping(ctx, prefix, noValues)
 	if err != nil {
 		return err
 	}
 	defer t.Close()
-	var keys []string
-	// The transaction has no conditions, so a busy key cannot make it retry.
+	var keys []string // listed once, so that no key that appears during the question is deleted
+	for found := range t.List(prefix) {
+		keys = append(keys, found.Key)
+	}
+	if len(keys) == 0 {
+		warn(e, patternHint(prefix, "delete --prefix"))
+	}
+	neighbors := neighborsOf(prefix, keys)
+	asks := len(neighbors) > 0 && !f.yes && *f.output != program.AsJSON && e.Interactive()
+	switch {
+	case f.dryRun:
+		warn(e, widePrefixHint(prefix, neighbors))
+		return printDryRun(e, *f.output, keys)
+	case len(keys) == 0:
+		return printResult(e, *f.output, nothingAppended, fmt.Sprintf("no key starts with %q: nothing was deleted", prefix))
+	case asks:
+		if !e.Confirm(ctx, neighborsQuestion(prefix, neighbors, len(keys))) {
+			return fmt.Errorf("nothing was deleted; to delete only the folder, use the prefix %s", shellquote.Word(prefix+"/"))
+		}
+	}
+	result, err := deleteAll(ctx, t, prefix, keys)
+	if err != nil {
+		return err
+	}
+	if !asks {
+		warn(e, widePrefixHint(prefix, neighbors))
+	}
+	return printResult(e, *f.output, result, "deleted "+program.Plural(len(keys), "key"))
+}
+
+// deleteAll deletes keys in one transaction. That has no conditions, so a busy key cannot make it retry.
+func deleteAll(ctx context.Context, t *client.Table, prefix string, keys []string) (appended, error) {
 	first, err := t.Txn(ctx, func(tx *client.Tx) error {
-		keys = nil
-		for found := range t.List(prefix) {
-			tx.Delete(found.Key)
-			keys = append(keys, found.Key)
+		for _, key := range keys {
+			tx.Delete(key)
 		}
 		return nil
 	})
 	n := len(keys)
+	list := shellquote.Command("quorum list --keys-only -- %s", prefix)
 	rejected, _ := errors.AsType[*client.Error](err)
 	switch {
 	case errors.Is(err, client.ErrUnknownOutcome):
-		return program.WithExitCode(fmt.Errorf("%w; check with quorum list", err), program.UnknownOutcome)
+		return nothingAppended, program.WithExitCode(fmt.Errorf("%w; check with %s", err, list), program.UnknownOutcome)
 	case rejected != nil && rejected.Code == batches.MessageTooLarge:
-		return fmt.Errorf("the tombstones of %d keys do not fit into one batch, so nothing was deleted: use a longer prefix, "+
-			"or delete them without a transaction: %s", n, deleteInSteps)
+		return nothingAppended, fmt.Errorf("the tombstones of %d keys do not fit into one batch, so nothing was deleted: use a longer prefix, "+
+			"or delete them without a transaction: %s | quorum append --input keys", n, list)
 	case err != nil:
-		return err
-	case n == 0:
-		warn(e, patternHint(prefix, "delete --prefix"))
-		return printResult(e, o, nothingAppended, fmt.Sprintf("no key starts with %q: nothing was deleted", prefix))
+		return nothingAppended, err
 	}
-	warn(e, widePrefixHint(prefix, keys))
-	result := appended{Records: n, Deletions: n, FirstOffset: first, LastOffset: first + int64(n) - 1}
-	return printResult(e, o, result, "deleted "+program.Plural(n, "key"))
+	return appended{Records: n, Deletions: n, FirstOffset: first, LastOffset: first + int64(n) - 1}, nil
+}
+
+// printDryRun lists keys in the form of `apply --dry-run`.
+func printDryRun(e *Env, o program.Output, keys []string) error {
+	if o == program.AsJSON {
+		return program.PrintJSON(e.Stdout, struct {
+			Deleted []string `json:"deleted"`
+			DryRun  bool     `json:"dryRun"`
+		}{Deleted: append([]string{}, keys...), DryRun: true})
+	}
+	var b strings.Builder
+	for _, key := range keys {
+		fmt.Fprintf(&b, "delete  %s\n", program.QuoteText([]byte(key), true))
+	}
+	fmt.Fprintf(&b, "would delete %s (dry run: nothing was written)\n", program.Plural(len(keys), "key"))
+	_, err := io.WriteString(e.Stdout, b.String())
+	return err
 }

@@ -4,13 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
-	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
@@ -47,21 +43,6 @@ func missingKeyHint(t *client.Table, key, command string) string {
 		return fmt.Sprintf("%q is a prefix of keys such as %q; for all of them use %s %s", key, found.Key, command, shellquote.Word(folder))
 	}
 	return patternHint(key, command)
-}
-
-// widePrefixHint is for a prefix that looks like the name of a folder, such as "flags", if it has matched keys outside that
-// folder, such as "flags-old/x".
-func widePrefixHint(prefix string, matched []string) string {
-	last, _ := utf8.DecodeLastRuneInString(prefix)
-	endsWithName := unicode.IsLetter(last) || unicode.IsDigit(last)
-	hasFolders := slices.ContainsFunc(matched, func(key string) bool { return strings.Contains(key[len(prefix):], "/") })
-	folder := prefix + "/"
-	outside := slices.DeleteFunc(slices.Clone(matched), func(key string) bool { return key == prefix || strings.HasPrefix(key, folder) })
-	if !endsWithName || !hasFolders || len(outside) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%q also matched %s outside %q, such as %q; end the prefix with / to match only that folder",
-		prefix, program.Plural(len(outside), "key"), folder, outside[0])
 }
 
 // valueHint is for the VALUE argument @FILE, which Consul replaces by the content of the file.
