@@ -243,7 +243,7 @@ func TestFormat(t *testing.T) {
 			env.Args = append(env.Args, "-t", "other")
 			if !strings.Contains(test.file, "cluster.id") {
 				stderr.Reset()
-				if code := Run(t.Context(), env); code == 0 || strings.Count(stderr.String(), "\n") != 1 {
+				if code := Run(t.Context(), env); code == 0 || strings.Count(stderr.String(), "\n") != 2 { // with the warning about the second -t
 					t.Errorf("as another cluster: code %d, %s", code, stderr)
 				}
 				env.Args = append(env.Args, "--ignore-formatted")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
@@ -96,6 +97,29 @@ func TestDeleteWritesNothingInADryRun(t *testing.T) {
 		}
 		if got := s.want("", "read", 0, ""); got != records {
 			s.t.Errorf("the log has %q, want %q", got, records)
+		}
+	})
+}
+
+func TestAnOverriddenFlagGetsAWarning(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		s.want("", "put k last", 0, "")
+		warning := func(flag string) string {
+			return "warning: --" + flag + " is given more than once with different values; only the last one counts\n"
+		}
+		address := s.q.Addresses(config.Client)[0]
+		for line, want := range map[string]string{
+			"put k last --if-value first --if-value=second --if-value last": warning("if-value"),
+			"put n -1 -ojson --timeout 5s --output table --timeout 6s":      warning("output") + warning("timeout"),
+			"list --keys-only --keys-only=false":                            warning("keys-only"),
+			"list --keys-only --keys-only=true -o json --output=json":       "",
+			"list --bootstrap other:9092 --bootstrap-server " + address:     "",
+			"put --timeout=5s -- --timeout=6s --timeout=7s":                 "",
+		} {
+			env, _, stderr := s.env("", strings.Fields(line)...)
+			if code := Run(s.t.Context(), env); code != 0 || stderr.String() != want {
+				s.t.Errorf("%s: exit code %d and %q, want %q", line, code, stderr, want)
+			}
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,8 @@ import (
 type applyFlags struct {
 	fileapply.Options
 	watch, exitCode bool
-	health, wait    string
+	health          string
+	wait            []string
 	output          *program.Output
 }
 
@@ -46,13 +48,14 @@ and editors' temporary files, unless they already have keys. It does not read .g
 	flags.StringArrayVar((*[]string)(&f.Exclude), "exclude", nil, "neither write nor prune what matches `GLOB`")
 	flags.BoolVar(&f.watch, "watch", false, "keep applying each change, and correct the keys every minute")
 	flags.StringVar(&f.health, "health", "", "with --watch, HOST:PORT at which to serve /readyz, /livez and /metrics")
-	flags.StringVar(&f.wait, "wait", "", "wait up to --timeout for the sidecars at all addresses of `HOST:PORT`")
+	flags.StringArrayVar(&f.wait, "wait", nil, "wait up to --timeout for the sidecars at all addresses of `HOST:PORT`; may be repeated")
 	f.output = program.OutputFlag(cmd)
 	program.CheckFirst(cmd, func() error {
 		if !flags.Changed("prefix") {
 			return errors.New("--prefix is missing: expected the prefix of the keys, such as flags/")
 		}
 		f.Prefix = keyfiles.Prefix(f.Prefix)
+		f.wait = slices.DeleteFunc(f.wait, func(address string) bool { return address == "" }) // a script's unset variable
 		return f.check()
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -80,14 +83,15 @@ func (f *applyFlags) check() error {
 			}
 		}
 	}
-	host, port, err := config.ParseHostPort(f.wait)
-	validWait := err == nil && host != "" && port != 0
+	for _, address := range f.wait {
+		if host, port, err := config.ParseHostPort(address); err != nil || host == "" || port == 0 {
+			return fmt.Errorf("--wait %q: expected the HOST:PORT of a headless Service, such as traefik-sync.edge.svc:8081", address)
+		}
+	}
 	switch {
 	case f.Prune && f.Prefix == "":
 		return errors.New("--prune needs a --prefix that is not empty: it would delete all other keys of the quorum")
-	case f.wait != "" && !validWait:
-		return fmt.Errorf("--wait %q: expected the HOST:PORT of a headless Service, such as traefik-sync.edge.svc:8081", f.wait)
-	case f.DryRun && (f.watch || f.wait != ""):
+	case f.DryRun && (f.watch || len(f.wait) > 0):
 		return errors.New("--dry-run cannot be combined with --watch or --wait")
 	case f.exitCode && !f.DryRun:
 		return errors.New("--exit-code needs --dry-run")
@@ -124,7 +128,7 @@ func (r *remote) applyOnce(ctx context.Context, f applyFlags) error {
 		return err
 	case f.exitCode && differences > 0:
 		return program.WithExitCode(fmt.Errorf("it differs in %s", program.Plural(differences, "key")), program.ConditionFailed)
-	case f.wait != "":
+	case len(f.wait) > 0:
 		return r.awaitSidecars(ctx, f, result.Origin)
 	}
 	return nil
@@ -153,12 +157,12 @@ func (r *remote) awaitSidecars(ctx context.Context, f applyFlags, origin keyfile
 	return nil
 }
 
-// sidecars returns nil if the address is empty.
-func (r *remote) sidecars(address string) *fileapply.Sidecars {
-	if address == "" {
+// sidecars returns nil if there are no addresses.
+func (r *remote) sidecars(addresses []string) *fileapply.Sidecars {
+	if len(addresses) == 0 {
 		return nil
 	}
-	s := &fileapply.Sidecars{Address: address, Lookup: r.env.LookupHost, Dial: r.env.Dial}
+	s := &fileapply.Sidecars{Addresses: addresses, Lookup: r.env.LookupHost, Dial: r.env.Dial}
 	if s.Lookup == nil {
 		s.Lookup = net.DefaultResolver.LookupHost
 	}

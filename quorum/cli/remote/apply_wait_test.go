@@ -12,7 +12,11 @@ import (
 
 func wantWait(t *testing.T, q *memquorum.Quorum, dir, sidecars string, wantCode int, says ...string) {
 	t.Helper()
-	code, stderr := runAt(t, q, "", io.Discard, "apply", dir, "--prefix=f/", "--prune", "--wait", sidecars)
+	args := []string{"apply", dir, "--prefix=f/", "--prune"}
+	for address := range strings.FieldsSeq(sidecars) {
+		args = append(args, "--wait", address)
+	}
+	code, stderr := runAt(t, q, "", io.Discard, args...)
 	for _, text := range says {
 		if code != wantCode || !strings.Contains(stderr, text) {
 			t.Errorf("--wait %s: code %d, want %d and %q in:\n%s", sidecars, code, wantCode, text, stderr)
@@ -42,7 +46,7 @@ func TestWaitNamesTheSidecarsThatLackTheFiles(t *testing.T) {
 		}
 		for range 2 { // the second run writes nothing
 			wantWait(t, q, directory(t, "a=broken"), "ips.1.2:8081", 1,
-				"127.0.0.1:8081: the program has not accepted the files: the response is 500", "not in use at 1 of 2 sidecars")
+				"127.0.0.1:8081: the program at --notify-url 1 (127.0.0.1:9090) has not accepted the files: the response is 500", "not in use at 1 of 2 sidecars")
 		}
 		s.serves("/readyz", 200, "ok")
 		s.serves("/metrics", 200, "\nquorum_sync_rejected 1\n")
@@ -50,6 +54,20 @@ func TestWaitNamesTheSidecarsThatLackTheFiles(t *testing.T) {
 			`127.0.0.3:8081: it follows the prefix "canary/"`, "127.0.0.4:8081: it is not the --health port of quorum sync 0.5.0",
 			"127.0.0.5:8081: it does not respond", "127.0.0.6:8081: dial tcp: connect: connection refused")
 		wantWait(t, q, good, "none:8081", 1, "the keys are written", "found no sidecars")
+	})
+}
+
+func TestEveryWaitCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		startDaemon(t, q, t.TempDir(), "127.0.0.1:8081", "sync", "f/")
+		startDaemon(t, q, t.TempDir(), "127.0.0.2:8081", "sync", "f/")
+		dir := directory(t, "a=1")
+		wantWait(t, q, dir, "ips.1:8081 ips.1.2:8081", 0, "in use at 2 sidecars")
+		wantWait(t, q, dir, "ips.3:8081 ips.1:8081", 1, "127.0.0.3:8081: dial", "not in use at 1 of 2 sidecars")
+		wantWait(t, q, dir, "none:8081 ips.1:8081", 1, "found no sidecars: lookup none")
+		wantWait(t, q, dir, "ips.1 ips.1:8081", 2, "expected the HOST:PORT")
+		printed(t, q, "", "apply", dir, "--prefix=f/", "--wait=")
 	})
 }
 

@@ -20,10 +20,10 @@ import (
 const sidecarGCPercent = 40
 
 type syncFlags struct {
-	once              bool
-	health, notifyURL string
-	require           []string
-	output            *program.Output
+	once                bool
+	health              string
+	require, notifyURLs []string
+	output              *program.Output
 }
 
 func newSync(e *Env) *cobra.Command {
@@ -46,7 +46,7 @@ func newSync(e *Env) *cobra.Command {
 	cmd.Flags().Lookup("stale").Usage += "; always on without --once"
 	cmd.Flags().BoolVar(&f.once, "once", false, "write the files and exit")
 	cmd.Flags().StringVar(&f.health, "health", "", "HOST:PORT at which to serve /readyz, /livez and /metrics")
-	cmd.Flags().StringVar(&f.notifyURL, "notify-url", "", "URL to POST to after each change, with retries")
+	cmd.Flags().StringArrayVar(&f.notifyURLs, "notify-url", nil, "POST to this `URL` after each change, until it succeeds within --timeout; may be repeated")
 	cmd.Flags().StringArrayVar(&f.require, "require", nil, "write no state that lacks this `FILE`; may be repeated")
 	f.output = program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -79,11 +79,14 @@ func (f *syncFlags) check() error {
 			return fmt.Errorf("--require %q: %w; expected a path within DIR, such as routes.yaml", name, err)
 		}
 	}
-	u, err := url.Parse(f.notifyURL)
-	switch {
-	case f.notifyURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
-		return errors.New("--notify-url: expected a URL such as http://localhost:9090/-/reload")
-	case f.once && f.health != "":
+	for i, raw := range f.notifyURLs {
+		u, err := url.Parse(raw)
+		valid := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+		if raw != "" && !valid {
+			return fmt.Errorf("--notify-url %d: expected a URL such as http://localhost:9090/-/reload", i+1)
+		}
+	}
+	if f.once && f.health != "" {
 		return errors.New("--health cannot be combined with --once")
 	}
 	return nil
@@ -95,7 +98,7 @@ func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) file
 		level = slog.LevelWarn
 	}
 	return filesync.Options{
-		Prefix: prefix, Dir: dir, Require: f.require, NotifyURL: f.notifyURL, Dial: r.env.Dial, Timeout: r.timeout,
+		Prefix: prefix, Dir: dir, Require: f.require, NotifyURLs: f.notifyURLs, Dial: r.env.Dial, Timeout: r.timeout,
 		Log: r.logger(*f.output, level),
 		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
 			return r.client().OpenTable(ctx, r.bootstrap, keyfiles.Bounded(client.TableOptions{

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,7 +115,7 @@ func (w *Watcher) startWaiting(ctx context.Context, origin keyfiles.Origin) {
 		})
 		if err == nil {
 			w.setNotReady(nil)
-			w.Log.Info("All sidecars have the files", "details", fmt.Sprint(count, " behind ", w.Sidecars.Address))
+			w.Log.Info("All sidecars have the files", "details", fmt.Sprint(count, " behind ", strings.Join(w.Sidecars.Addresses, ", ")))
 		}
 	})
 }

@@ -32,11 +32,11 @@ const (
 
 var errNoResponse = errors.New("it does not respond")
 
-// Sidecars are the processes of `quorum sync` behind a name.
+// Sidecars are the processes of `quorum sync` behind one or more names.
 type Sidecars struct {
-	Address string // HOST:PORT of their --health. HOST has one IP address for each.
-	Lookup  func(ctx context.Context, host string) ([]string, error)
-	Dial    client.DialFunc
+	Addresses []string // HOST:PORT of their --health. A HOST has one IP address for each of its sidecars.
+	Lookup    func(ctx context.Context, host string) ([]string, error)
+	Dial      client.DialFunc
 }
 
 // LaggingError names the sidecars whose programs do not use the applied files.
@@ -64,7 +64,7 @@ func (e *LaggingError) Error() string {
 }
 
 // Wait returns the number of sidecars once all of them have the origin. Until then it passes the reason to progress after each
-// round, and it returns the last one when ctx ends. It resolves the name in each round, so it follows a rolling update.
+// round, and it returns the last one when ctx ends. It resolves the names in each round, so it follows a rolling update.
 func (s Sidecars) Wait(ctx context.Context, origin keyfiles.Origin, progress func(error)) (int, error) {
 	done := map[string]bool{}
 	last := map[string]error{}
@@ -94,19 +94,24 @@ func (s Sidecars) Wait(ctx context.Context, origin keyfiles.Origin, progress fun
 	}
 }
 
+// resolve returns the address of each sidecar once. Every name must have at least one.
 func (s Sidecars) resolve(ctx context.Context) ([]string, error) {
-	host, port, err := net.SplitHostPort(s.Address)
-	if err != nil {
-		return nil, err
+	var addresses []string
+	for _, name := range s.Addresses {
+		host, port, err := net.SplitHostPort(name)
+		if err != nil {
+			return nil, err
+		}
+		ips, err := s.Lookup(ctx, host)
+		if err != nil {
+			return nil, fmt.Errorf("found no sidecars: %w; --wait runs inside the cluster, and needs a headless Service that selects them", err)
+		}
+		for _, ip := range ips {
+			addresses = append(addresses, net.JoinHostPort(ip, port))
+		}
 	}
-	addresses, err := s.Lookup(ctx, host)
-	if err != nil {
-		return nil, fmt.Errorf("found no sidecars: %w; --wait runs inside the cluster, and needs a headless Service that selects them", err)
-	}
-	for i, ip := range addresses {
-		addresses[i] = net.JoinHostPort(ip, port)
-	}
-	return addresses, nil
+	slices.Sort(addresses)
+	return slices.Compact(addresses), nil
 }
 
 // askAll returns the reason of each sidecar that lacks the origin. If ctx interrupts a request, its earlier reason stays.

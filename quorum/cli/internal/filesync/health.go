@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -38,23 +39,52 @@ type state struct {
 	notReady    error
 	lastContact time.Time // before the first contact, the start of the process
 
-	writeErr, repairErr, notifyErr, contactErr error // the last attempt's
+	writeErr, repairErr, contactErr error // the last attempt's
 
-	// announcements counts the states that the program must be told about, and confirmed those that it has accepted. Both stay 0
-	// without a --notify-url.
-	announcements, confirmed int
-	accepted                 keyfiles.Origin // of the files at the start of the last successful notification
+	announcements int // counts the states that the programs must be told about
+	receivers     []receiverState
 
 	changes, writeErrors, notifyErrors uint64
 }
 
-// rejection returns why the program does not use the current keys.
-func (s state) rejection() error { return cmp.Or(s.writeErr, s.repairErr, s.notifyErr) }
+// receiverState is how far the program behind one --notify-url is.
+type receiverState struct {
+	confirmed int             // the announcements that it has accepted
+	accepted  keyfiles.Origin // of the files at the start of its last successful notification
+	err       error           // the last attempt's
+}
+
+func (s *state) countChange() {
+	s.changes++
+	s.announcements++
+}
+
+// rejection returns why a program does not use the current keys.
+func (s *state) rejection() error {
+	var errs []error
+	for _, r := range s.receivers {
+		errs = append(errs, r.err)
+	}
+	return cmp.Or(s.writeErr, s.repairErr, joinInLine(errs))
+}
+
+// inUse returns the newest origin that all programs have accepted.
+func (s *state) inUse() keyfiles.Origin {
+	slowest := receiverState{confirmed: s.announcements, accepted: s.Origin}
+	for _, r := range s.receivers {
+		if r.confirmed < slowest.confirmed {
+			slowest = r
+		}
+	}
+	return slowest.accepted
+}
 
 func (h *health) get() state {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.state
+	s := h.state
+	s.receivers = slices.Clone(s.receivers)
+	return s
 }
 
 func (h *health) update(modify func(*state)) {
@@ -78,12 +108,8 @@ func (h *health) status(r *http.Request) any {
 		signal(h.behind)
 	}
 	var status Status
-	switch {
-	case s.notReady != nil, s.writeErr != nil, s.repairErr != nil: // the files may be incomplete
-	case s.confirmed == s.announcements:
-		status.Origin = s.Origin
-	default:
-		status.Origin = s.accepted
+	if complete := s.notReady == nil && s.writeErr == nil && s.repairErr == nil; complete {
+		status.Origin = s.inUse()
 	}
 	status.Prefix = h.prefix
 	if problem := cmp.Or(s.rejection(), s.contactErr); problem != nil {

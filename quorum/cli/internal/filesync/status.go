@@ -14,7 +14,7 @@ const StatusPath = "/v1/sync"
 
 // Status tells `quorum apply --wait` how far a sidecar is.
 type Status struct {
-	// Origin is the newest state that the files show, and that the program has accepted if there is a --notify-url.
+	// Origin is the newest state that the files show, and that the program at each --notify-url has accepted.
 	keyfiles.Origin
 	// Problem is why a newer state is not in use, if that is known.
 	Problem string `json:"problem,omitempty"`

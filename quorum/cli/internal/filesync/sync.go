@@ -1,5 +1,6 @@
 // Package filesync implements `quorum sync`: it follows a client.Table, and writes each state to a keyfiles.Dir. sync.go has
-// the loop, health.go the HTTP endpoints, status.go what `apply --wait` asks for, and notify.go the requests that follow a change.
+// the loop, health.go the HTTP endpoints, status.go what `apply --wait` asks for, notify.go and post.go the requests that follow a
+// change, and warnings.go the rule for repeated warnings.
 //
 // Do not rely on this package: it may change with any release.
 package filesync
@@ -34,11 +35,11 @@ type Options struct {
 	Require []string
 	// Open loads the keys below the prefix into a table that is keyfiles.Bounded. If it reads one member's copy, that
 	// must not be older than notBefore.
-	Open      func(ctx context.Context, notBefore client.Position) (*client.Table, error)
-	NotifyURL string // may be empty
-	Dial      client.DialFunc
-	Timeout   time.Duration // for a notification, and before a loss of contact is logged
-	Log       *slog.Logger
+	Open       func(ctx context.Context, notBefore client.Position) (*client.Table, error)
+	NotifyURLs []string
+	Dial       client.DialFunc
+	Timeout    time.Duration // for a notification, and before a loss of contact is logged
+	Log        *slog.Logger
 }
 
 // Result describes the files after a write.
@@ -50,25 +51,24 @@ type Result struct {
 	Stale   bool `json:"stale"`
 }
 
-// syncer is owned by the goroutine that writes the files. The other goroutines share only its health and its changes.
+// syncer is owned by the goroutine that writes the files. The other goroutines share only its health, warnings and receivers.
 type syncer struct {
 	Options
-	health   *health
-	changes  chan struct{}     // changes during a notification need only one more, so its capacity is 1
-	skipped  map[string]error  // the keys that the last write skipped
-	logged   map[string]string // for each warning, the error that it was last logged with
-	verified time.Time         // when the files were last compared with the disk
+	*warnings
+	health    *health
+	receivers []receiver
+	skipped   map[string]error // the keys that the last write skipped
+	verified  time.Time        // when the files were last compared with the disk
 }
 
 func newSyncer(o Options) *syncer {
 	s := &syncer{
 		Options: o, health: &health{prefix: o.Prefix, behind: make(chan struct{}, 1)},
-		changes: make(chan struct{}, 1), logged: map[string]string{}, verified: time.Now(),
+		warnings: &warnings{log: o.Log, logged: map[series]loggedWarning{}}, receivers: newReceivers(o.NotifyURLs), verified: time.Now(),
 	}
 	s.health.state = state{Result: Result{Origin: o.Dir.Origin(), Files: o.Dir.Len()}, notReady: s.readiness(nil), lastContact: time.Now()}
-	if o.NotifyURL != "" {
-		s.health.state.announcements = 1 // an earlier process may have been killed between a change and its notification
-	}
+	s.health.state.receivers = make([]receiverState, len(s.receivers))
+	s.health.state.announcements = 1 // an earlier process may have been killed between a change and its notification
 	if o.Dir.HasOtherPrefix(o.Prefix) {
 		o.Log.Warn("Replacing the files of another prefix; use one directory for each prefix", "prefix", o.Dir.Origin().Prefix)
 	}
@@ -97,7 +97,7 @@ func (s *syncer) checkRequired(has func(name string) bool) error {
 	return nil
 }
 
-// Once writes the files and sends the notification.
+// Once writes the files and sends the notifications.
 func Once(ctx context.Context, o Options) (Result, error) {
 	s := newSyncer(o)
 	table, err := s.open(ctx)
@@ -107,13 +107,13 @@ func Once(ctx context.Context, o Options) (Result, error) {
 	view := table.View()
 	table.Close()
 	result, err := s.write(view)
-	if err != nil || o.NotifyURL == "" {
+	if err != nil {
 		return result, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	if err := s.notify(ctx); err != nil {
-		return result, fmt.Errorf("the files are written, but the notification failed: %w", err)
+	if err := s.notifyAll(ctx); err != nil {
+		return result, fmt.Errorf("the files are written, but the notification failed, and --timeout has passed: %w", err)
 	}
 	return result, nil
 }
@@ -127,8 +127,8 @@ func Run(ctx context.Context, o Options, listener net.Listener) {
 	if listener != nil {
 		background.Go(func() { healthport.Serve(ctx, listener, o.Log, s.health.endpoints()) })
 	}
-	if o.NotifyURL != "" {
-		background.Go(func() { s.notifyEach(ctx) })
+	for _, r := range s.receivers {
+		background.Go(func() { s.notifyEach(ctx, r) })
 	}
 	for ctx.Err() == nil {
 		table, err := s.open(ctx)
@@ -190,7 +190,7 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 			s.warn("Cannot update the files", writeErr)
 			if result.Changed || writeErr == nil && !announced {
 				announced = writeErr == nil
-				signal(s.changes)
+				s.signalChange()
 			}
 		} else if writeErr == nil {
 			s.health.update(func(now *state) { now.Offset = view.Status.Offset })
@@ -248,7 +248,7 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 	s.health.update(func(now *state) {
 		now.Result, now.writeErr, now.notReady = result, err, notReady
 		if result.Changed {
-			s.countChange(now)
+			now.countChange()
 		}
 		if err != nil {
 			now.writeErrors++
@@ -302,13 +302,6 @@ func (s *syncer) checkState(files []keyfiles.File, origin keyfiles.Origin) error
 	})
 }
 
-func (s *syncer) countChange(now *state) {
-	now.changes++
-	if s.NotifyURL != "" {
-		now.announcements++
-	}
-}
-
 // repairIfDue restores the files that another program has edited or deleted. It needs no quorum.
 func (s *syncer) repairIfDue() {
 	if time.Since(s.verified) < repairInterval {
@@ -320,12 +313,12 @@ func (s *syncer) repairIfDue() {
 	s.health.update(func(now *state) {
 		now.repairErr = err
 		if repaired {
-			s.countChange(now)
+			now.countChange()
 		}
 	})
 	if repaired {
 		s.Log.Warn("Restored files that another program had changed; mount the directory read-only")
-		signal(s.changes)
+		s.signalChange()
 	}
 }
 
@@ -342,18 +335,4 @@ func (s *syncer) noteContact(status client.TableStatus) {
 	if s.warn("Cannot follow the quorum; keeping the files", err) {
 		s.Log.Info("Following the quorum again")
 	}
-}
-
-// warn logs an error unless it repeats the last one with that message. It reports whether a nil error has ended a series.
-func (s *syncer) warn(message string, err error) (ended bool) {
-	last, failing := s.logged[message]
-	if err == nil {
-		delete(s.logged, message)
-		return failing
-	}
-	if last != err.Error() {
-		s.Log.Warn(message, "err", err)
-	}
-	s.logged[message] = err.Error()
-	return false
 }

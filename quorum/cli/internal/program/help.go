@@ -100,6 +100,7 @@ A flag overrides its variable. ` + "`kubectl quorum`" + ` ignores them, and ` + 
 * Commands that read or write records may take long: their ` + "`--timeout`" + ` is an idle timeout. For the other commands it limits the total time.
 * A file option takes ` + "`-`" + ` for standard input, and pipes such as ` + "`<(command)`" + `.
 * ` + "`quorum read | quorum append`" + ` copies keys and values byte for byte; with ` + "`-o json` and `--input json`" + ` also headers and times.
+* If a flag that takes one value is repeated, the last value counts. The command warns if the values differ.
 * No command prints colors. Only ` + "`delete --prefix`" + ` may ask a question, and only if standard input, output and error are all terminals.
 `)
 	writeCommands(&b, slices.Collect(Leaves(root)))

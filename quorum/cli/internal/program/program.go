@@ -40,12 +40,14 @@ type Env struct {
 // Run runs the command line of env and returns the exit code.
 func Run(ctx context.Context, env *Env, root *cobra.Command) int {
 	fitHelp(root, env.Stdout)
-	root.SetArgs(numbersAreValues(root, env.Args))
+	line := numbersAreValues(root, env.Args)
+	root.SetArgs(line)
 	begun := false
 	for cmd := range Leaves(root) { //nolint:contextcheck // commands get the context from ExecuteContextC
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			begun = true
+			warnOfOverriddenFlags(env.Stderr, cmd, line)
 			if cmd.Annotations[HandlesShutdown] == "" {
 				return interruptible(cmd, args, run)
 			}
