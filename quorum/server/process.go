@@ -187,7 +187,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		p.workers.Go(func() { p.access.Watch(p.peers.Renew) })
 		p.followFile(p.access.ServerCertificateFile(), p.access.LoadServerCertificate)
 	}
-	p.workers.Go(p.standBy)
+	p.workers.Go(p.keepSpares)
 	p.followExternal()
 	p.followRack()
 	servers := p.serveKafka(listeners)

@@ -60,11 +60,11 @@ type Peers struct {
 	peers     map[raft.NodeID]*peer
 	closed    chan struct{}
 	wg        sync.WaitGroup
-	renewed   atomic.Uint32 // counts the calls of Renew; links from before the last call are replaced
+	renewed   atomic.Uint32 // counts the calls of Renew; connections from before the last call are replaced
 	penalties penalties
 
-	standbys  map[raft.NodeID]standby
-	preparing map[raft.NodeID]bool // members whose standby connection is being opened or checked
+	spares    map[raft.NodeID]spare
+	preparing map[raft.NodeID]bool // members whose spare connection is being opened or checked
 }
 
 // Renew replaces each connection before its next request. Call it when the TLS configuration has
@@ -106,13 +106,13 @@ func (p *Peers) Close() {
 	}
 	p.mu.Unlock()
 	p.wg.Wait()
-	p.StandBy(context.Background(), nil)
+	p.KeepSpares(context.Background(), nil)
 }
 
 func (p *Peers) start() {
 	if p.peers == nil {
 		p.peers = map[raft.NodeID]*peer{}
-		p.standbys, p.preparing = map[raft.NodeID]standby{}, map[raft.NodeID]bool{}
+		p.spares, p.preparing = map[raft.NodeID]spare{}, map[raft.NodeID]bool{}
 		p.closed = make(chan struct{})
 	}
 }
@@ -267,15 +267,15 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 		c = nil
 	}
 	if c == nil && !r.probes() {
-		if l := w.owner.takeStandby(w.to); l != nil {
-			c = w.use(l)
+		if checked := w.owner.takeSpare(w.to); checked != nil {
+			c = w.use(checked)
 		}
 	}
 	if c == nil {
-		l, err := w.owner.dial(ctx, w.to)
+		checked, err := w.owner.dial(ctx, w.to)
 		r = w.newest(append([]outbound{r}, w.take()...)) // newer requests may have arrived while dialing
 		if err == nil && r.probes() && w.to.ID >= 0 {
-			err = w.owner.checkCluster(ctx, l)
+			err = w.owner.checkCluster(ctx, checked)
 		}
 		if err != nil {
 			why := raft.Disconnected
@@ -288,7 +288,7 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 			w.fail([]outbound{r}, why)
 			return nil
 		}
-		c = w.use(l)
+		c = w.use(checked)
 	}
 	if err := c.write(r); err != nil {
 		c.end() // also reports request r as failed
@@ -304,10 +304,10 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 // does not redial if the lost connection never carried a request: that was already a reconnect, and a
 // peer that accepts and then closes connections would cause an endless loop.
 func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
-	if l := w.owner.takeStandby(w.to); l != nil {
-		// Discard the standby connection. It is probably dead too, and only a new dial shows whether the
+	if checked := w.owner.takeSpare(w.to); checked != nil {
+		// Discard the spare connection. It is probably dead too, and only a new dial shows whether the
 		// peer's process is alive.
-		l.abandon()
+		checked.abandon()
 	}
 	if !lost.used() {
 		w.reportLost(false)
@@ -348,17 +348,17 @@ func (w *peer) reportReply(r Reply) {
 
 // connect opens a new connection.
 func (w *peer) connect(ctx context.Context) (*conn, error) {
-	l, err := w.owner.dial(ctx, w.to)
+	checked, err := w.owner.dial(ctx, w.to)
 	if err != nil {
 		return nil, err
 	}
-	return w.use(l), nil
+	return w.use(checked), nil
 }
 
-// use starts reading responses from a link.
-func (w *peer) use(l *link) *conn {
-	c := &conn{link: l, peer: w, ended: make(chan struct{})}
-	l.socket.setNonblocking()
+// use starts reading responses from a connection.
+func (w *peer) use(checked *checkedConn) *conn {
+	c := &conn{checkedConn: checked, peer: w, ended: make(chan struct{})}
+	checked.socket.setNonblocking()
 	w.owner.wg.Go(c.read)
 	return c
 }
@@ -373,7 +373,7 @@ func (c *conn) from() *raft.Peer {
 
 // conn is one connection to a peer. Responses come in the order of the requests.
 type conn struct {
-	*link
+	*checkedConn
 	peer  *peer
 	ended chan struct{}
 

@@ -7,15 +7,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// standBy keeps a voter connected to the other voters, so that an election does not have to wait for
+// keepSpares keeps a voter connected to the other voters, so that an election does not have to wait for
 // connections.
-func (p *process) standBy() {
-	ticker := time.NewTicker(transport.StandbyEvery)
+func (p *process) keepSpares() {
+	ticker := time.NewTicker(transport.KeepSparesEvery)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			p.peers.StandBy(p.ended, otherVoters(p.view.Load(), p.cfg.ControllerListener))
+			p.peers.KeepSpares(p.ended, otherVoters(p.view.Load(), p.cfg.ControllerListener))
 		case <-p.done:
 			return
 		}

@@ -11,42 +11,42 @@ import (
 // takes a DNS lookup and two handshakes, during which no append can commit, so these connections are
 // opened in advance.
 
-// StandbyEvery is how often StandBy must be called. Each call checks that the spare connections still
+// KeepSparesEvery is how often KeepSpares must be called. Each call checks that the spare connections still
 // respond. One that has not responded for two such intervals is not used.
-const StandbyEvery = 500 * time.Millisecond
+const KeepSparesEvery = 500 * time.Millisecond
 
-// standby is a spare connection to a voter. It has carried only handshakes.
-type standby struct {
-	*link
+// spare is an idle connection to a voter. It has carried only handshakes.
+type spare struct {
+	*checkedConn
 	answered time.Time
 }
 
-// StandBy keeps one spare connection to each of the given members and closes all other spares. It
+// KeepSpares keeps one spare connection to each of the given members and closes all other spares. It
 // tries a member's addresses in order. It does not block or report errors.
-func (p *Peers) StandBy(ctx context.Context, members map[raft.NodeID][]raft.Destination) {
+func (p *Peers) KeepSpares(ctx context.Context, members map[raft.NodeID][]raft.Destination) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.start()
-	for id, s := range p.standbys {
+	for id, s := range p.spares {
 		if members[id] == nil {
 			s.abandon()
-			delete(p.standbys, id)
+			delete(p.spares, id)
 		}
 	}
 	for id, addresses := range members {
 		if p.preparing[id] || isClosed(p.closed) {
 			continue
 		}
-		old := p.standbys[id].link
-		delete(p.standbys, id)
+		old := p.spares[id].checkedConn
+		delete(p.spares, id)
 		p.preparing[id] = true
 		p.wg.Go(func() {
-			l := p.prepare(ctx, old, addresses)
+			checked := p.prepare(ctx, old, addresses)
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			delete(p.preparing, id)
-			if l != nil {
-				p.standbys[id] = standby{l, time.Now()}
+			if checked != nil {
+				p.spares[id] = spare{checkedConn: checked, answered: time.Now()}
 			}
 		})
 	}
@@ -54,7 +54,7 @@ func (p *Peers) StandBy(ctx context.Context, members map[raft.NodeID][]raft.Dest
 
 // prepare returns the old connection if it still responds, otherwise a new one, or nil if dialing
 // fails.
-func (p *Peers) prepare(ctx context.Context, old *link, addresses []raft.Destination) *link {
+func (p *Peers) prepare(ctx context.Context, old *checkedConn, addresses []raft.Destination) *checkedConn {
 	if old != nil {
 		brief, cancel := context.WithTimeout(ctx, p.RequestTimeout)
 		defer cancel()
@@ -64,25 +64,25 @@ func (p *Peers) prepare(ctx context.Context, old *link, addresses []raft.Destina
 		old.abandon()
 	}
 	for _, to := range addresses {
-		if l, err := p.dial(ctx, to); err == nil {
-			return l
+		if checked, err := p.dial(ctx, to); err == nil {
+			return checked
 		}
 	}
 	return nil
 }
 
-// takeStandby removes and returns the spare connection to a destination, or nil.
-func (p *Peers) takeStandby(to raft.Destination) *link {
+// takeSpare removes and returns the spare connection to a destination, or nil.
+func (p *Peers) takeSpare(to raft.Destination) *checkedConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, ok := p.standbys[to.ID]
+	s, ok := p.spares[to.ID]
 	if !ok || s.to != to && s.net.RemoteAddr().String() != hostPort(to) {
 		return nil
 	}
-	delete(p.standbys, to.ID)
-	if time.Since(s.answered) > 2*StandbyEvery || s.generation != p.renewed.Load() || s.socket.ended() {
+	delete(p.spares, to.ID)
+	if time.Since(s.answered) > 2*KeepSparesEvery || s.generation != p.renewed.Load() || s.socket.ended() {
 		s.abandon()
 		return nil
 	}
-	return s.link
+	return s.checkedConn
 }
