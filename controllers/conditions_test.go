@@ -308,6 +308,15 @@ func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
 			func(_ *scope, a []*status.Member) { a[1] = nil; leaderGone(a) },
 			"False", "no voter knows a leader", "0/3", "Warning QuorumLost",
 		},
+		"the voters say why they cannot reach it": {
+			func(_ *scope, a []*status.Member) {
+				a[1] = nil
+				leaderGone(a)
+				a[0].Unreachable = &status.UnreachablePeer{NodeID: 1, Address: "q-1:9093", Message: "%d\n" + strings.Repeat("x", 2000)}
+				a[2].Unreachable = &status.UnreachablePeer{NodeID: 1, Address: "q-1:9093", Message: "i/o timeout"}
+			},
+			"False", `no voter knows a leader; q-0 cannot reach q-1 at q-1:9093: %d\n` + strings.Repeat("x", 383) + "…", "0/3", "Warning QuorumLost",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			well := trouble(func(*scope, []*status.Member) {})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -22,6 +23,7 @@ func viewOf(answers []*status.Member, now time.Time) *plan.View {
 		return nil
 	}
 	v.Unreachable = unreachableLeader(answers)
+	v.PeerError = peerError(answers)
 	v.Uptime = map[int32]time.Duration{}
 	for _, m := range answers {
 		if m.UptimeMs > 0 {
@@ -57,6 +59,20 @@ func unreachableLeader(answers []*status.Member) *plan.FollowedLeader {
 		leader.Followers = append(leader.Followers, m.NodeID)
 	}
 	return leader
+}
+
+// peerErrorBytesMax keeps a member's error short enough for a condition and an event.
+const peerErrorBytesMax = 400
+
+// peerError returns why a voter cannot reach a peer, or nil. It picks the lowest node ID, so that the message stays the same.
+func peerError(answers []*status.Member) *plan.PeerError {
+	var first *plan.PeerError
+	for _, m := range answers {
+		if p := m.Unreachable; p != nil && m.IsVoter && (first == nil || m.NodeID < first.From) {
+			first = &plan.PeerError{From: m.NodeID, To: p.NodeID, Text: printable.Cut(p.Address+": "+p.Message, peerErrorBytesMax)}
+		}
+	}
+	return first
 }
 
 // quorumView is viewOf without the members' uptime and disk state.

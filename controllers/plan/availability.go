@@ -66,5 +66,18 @@ func unreachableLeader(o Observation) Finding {
 	}
 }
 
+// peerErrorText says why a voter cannot reach a peer. It is empty if no voter reports that.
+func peerErrorText(o Observation) string {
+	e := o.View.PeerError
+	if e == nil {
+		return ""
+	}
+	peer := "a bootstrap server"
+	if e.To >= 0 {
+		peer = PodName(o.Want.Name, e.To)
+	}
+	return fmt.Sprintf("%s cannot reach %s at %s", PodName(o.Want.Name, e.From), peer, e.Text)
+}
+
 // mayServe reports whether Kubernetes considers the member's process to be running.
 func (p *Pod) mayServe() bool { return p.keepsRunning() && !p.Silent }

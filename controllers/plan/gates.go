@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -86,7 +87,7 @@ func gateLeader(o Observation) Finding {
 	case unreachableLeader(o).Reason != "":
 		return unreachableLeader(o)
 	case v.Leader < 0:
-		return electing(v1alpha1.ReasonNoLeader, "no voter knows a leader; waiting for an election")
+		return electing(v1alpha1.ReasonNoLeader, "no voter knows a leader; %s", cmp.Or(peerErrorText(o), "waiting for an election"))
 	case o.Now.Sub(v.At) > MaxViewAge:
 		return Finding{Reason: v1alpha1.ReasonViewStale, Message: "member status is stale; refreshing", Unknown: true}
 	case int(v.ConfirmedBy) < majority(o):

@@ -397,6 +397,8 @@ type View struct {
 	At          time.Time
 	// Unreachable is the newest leader that followers name, if it did not respond itself.
 	Unreachable *FollowedLeader
+	// PeerError is why a voter without a leader cannot reach a peer, if one reports that.
+	PeerError *PeerError
 
 	// Committed is true once the leader has committed a record in its epoch. Only then is its high
 	// watermark reliable.
@@ -418,6 +420,12 @@ type View struct {
 	Emptied      []int32 // members whose node ID is in the voter set with another directory ID
 	// DataLimit is the leader's data limit in bytes if the data exceeds it, and 0 otherwise.
 	DataLimit int64
+}
+
+// PeerError is a voter's report that it cannot connect to a peer.
+type PeerError struct {
+	From, To int32  // node IDs; To is -1 for a bootstrap server
+	Text     string // the address and the error
 }
 
 // FollowedLeader is a leader that is known only from its followers' responses.

@@ -34,6 +34,8 @@ type Loop struct {
 	trace   admin.Trace
 	pool    readerPool
 
+	dialFailures map[raft.NodeID]*dialFailure // by the ID of a raft.Destination, which is negative for a bootstrap server
+
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
 	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
 
@@ -67,6 +69,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 		guard:          fencing.New(r, s.dir.Log, s.raftConfig()),
 		waiting:        map[raft.RequestID]waiter{},
 		jobs:           map[*replica.Job]struct{}{},
+		dialFailures:   map[raft.NodeID]*dialFailure{},
 		leaderContact:  -1,
 		currentAt:      -1,
 		lastLeaderSeen: s.now(),

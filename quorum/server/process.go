@@ -176,6 +176,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		OnReply:        func(r transport.Reply) { _ = p.Post(func(l *Loop) { l.Replied(r) }) },
 		OnProgress:     func(r raft.Receiving) { _ = p.Post(func(l *Loop) { l.Receiving(r) }) },
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
+		OnDial:         func(to raft.Destination, err error) { _ = p.Post(func(l *Loop) { l.Dialed(to, err) }) },
 	}
 	l.Publish()
 	// Start two flush goroutines, so that one can run the next flush while the other still reports the

@@ -3,8 +3,11 @@ package server
 import (
 	"context"
 	"fmt"
+	"io"
+	"math/bits"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 // PR-25: the leader hangs without closing its connections, and a new process takes its name at another
@@ -230,5 +234,106 @@ func TestQuorumFormsWhenDNSComesLate(t *testing.T) {
 			return true
 		})
 		t.Logf("ready %s after the names came", time.Since(began))
+	})
+}
+
+const (
+	cannotReach  = "Could not reach a peer"
+	reachedAgain = "Reached a peer again"
+)
+
+func TestAMemberWithoutALeaderSaysWhyItCannotReachAPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var repaired atomic.Bool
+		var dials atomic.Int32
+		c := &cluster{t: t}
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if repaired.Load() {
+				return c.connect(ctx, network, address)
+			}
+			return nil, fmt.Errorf("read udp 10.0.0.1:%d->10.96.0.10:53: i/o timeout", 30000+dials.Add(1))
+		}
+		const want = "read udp 10.96.0.10:53: i/o timeout"
+		c.form(3, 1)
+		time.Sleep(90 * time.Second)
+		voter, observer := c.members[0], c.members[3]
+		for _, peer := range c.members[1:3] {
+			line := fmt.Sprintf("level=WARN msg=%q voter=%d peer=%s err=%q", cannotReach, peer.ID, peer.Listeners[config.Controller], want)
+			if got := voter.logs.with(line); len(got) != 2 {
+				t.Errorf("in 90 s the voter logged %q, want two lines with %s", voter.logs.with(cannotReach), line)
+			}
+		}
+		address := c.members[1].Listeners[config.Controller]
+		if _, why := voter.Get("/readyz"); !strings.Contains(why, "no leader is known; cannot reach voter 1 at "+address+": "+want) {
+			t.Errorf("the voter's /readyz says %q, want voter 1 and the error", why)
+		}
+		if got := c.status(voter).Unreachable; got == nil || *got != (status.UnreachablePeer{NodeID: 1, Address: address, Message: want}) {
+			t.Errorf("the voter's status has %+v, want voter 1 and the error", got)
+		}
+		if _, why := observer.Get("/readyz"); !strings.Contains(why, "cannot reach the bootstrap server") || !strings.Contains(why, want) {
+			t.Errorf("the observer's /readyz says %q, want a bootstrap server and the error", why)
+		}
+		if got := observer.logs.with(cannotReach); len(got) == 0 || len(got) > 6 {
+			t.Errorf("in 90 s the observer logged %q, want at most two lines for each bootstrap server", got)
+		}
+
+		repaired.Store(true)
+		c.leader()
+		time.Sleep(2 * time.Minute)
+		if failed, reached := voter.logs.with(cannotReach), voter.logs.with(reachedAgain); len(failed) != 4 || len(reached) != 2 {
+			t.Errorf("after the repair the voter has logged %q and %q, want no further failure and one line for each peer", failed, reached)
+		}
+		if s := c.status(voter); s.Unreachable != nil || s.Reason != "" {
+			t.Errorf("with a leader the status has %+v and the reason %q, want neither", s.Unreachable, s.Reason)
+		}
+	})
+}
+
+func TestAnUnreachablePeerKeepsItsErrorWhileThatRecurs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		var changed atomic.Bool
+		c := &cluster{t: t, dial: func(context.Context, string, string) (net.Conn, error) {
+			if changed.Load() {
+				return nil, io.EOF
+			}
+			return nil, fmt.Errorf("error %d", bits.OnesCount32(uint32(dials.Add(1)))%2) // has no period that a member could follow
+		}}
+		c.form(3, 0)
+		time.Sleep(time.Second)
+		first := c.status(c.members[0]).Unreachable.Message
+		for range 30 {
+			time.Sleep(time.Second)
+			if got := c.status(c.members[0]).Unreachable.Message; got != first {
+				t.Fatalf("the error changed from %q to %q", first, got)
+			}
+		}
+		changed.Store(true)
+		time.Sleep(12 * time.Second)
+		if got := c.status(c.members[0]).Unreachable.Message; !strings.Contains(got, "closed the connection") {
+			t.Errorf("the error is %q, want the new one", got)
+		}
+	})
+}
+
+func TestARollingUpdateLogsNoWarningAboutPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		for _, m := range append(c.others(leader), leader) {
+			c.stop(m)
+			time.Sleep(70 * time.Second) // its image is pulled
+			c.start(m)
+			c.leader()
+			time.Sleep(time.Second)
+		}
+		for _, m := range c.members {
+			if got := m.logs.with(fmt.Sprintf("level=WARN msg=%q", cannotReach)); len(got) > 0 {
+				t.Errorf("member %d logged %q", m.ID, got)
+			}
+		}
+		if failed, reached := leader.logs.with(cannotReach), leader.logs.with(reachedAgain); len(failed) != 4 || len(reached) != 2 {
+			t.Errorf("the leader logged %q and %q, want two failures and one success for each follower", failed, reached)
+		}
 	})
 }

@@ -41,6 +41,9 @@ func (l *Loop) Publish() {
 	if v.DiskLow {
 		v.DiskAdvice = l.diskAdvice()
 	}
+	if v.LacksLeader() {
+		v.Unreachable = l.unreachablePeer(v.Election.Leader)
+	}
 	before := l.view.Load()
 	if before != nil && before.EpochCommitted() && !v.EpochCommitted() {
 		l.currentAt = max(l.currentAt, before.LastCurrent())

@@ -33,6 +33,8 @@ type Member struct {
 
 	Ready  bool   `json:"ready"`            // the result of /readyz
 	Reason string `json:"reason,omitempty"` // why the member is not ready, in one sentence
+	// Unreachable is a peer that the member cannot connect to. It is absent while the member leads or fetches from a leader, and before 0.8.0.
+	Unreachable *UnreachablePeer `json:"unreachable,omitempty"`
 
 	Role    string  `json:"role"`    // Unattached, Prospective, Candidate, Leader, Follower or Resigned
 	IsVoter bool    `json:"isVoter"` // whether the voter set in its own log contains it
@@ -81,6 +83,13 @@ type Member struct {
 	Access  *Access  `json:"access,omitempty"` // absent: the member has no certificate, and all listeners are plaintext
 
 	Restored *Restored `json:"restored,omitempty"` // absent unless the quorum was created from a backup
+}
+
+// UnreachablePeer says why a member cannot connect to a voter or a bootstrap server.
+type UnreachablePeer struct {
+	NodeID  int32  `json:"nodeID"`  // -1 for a bootstrap server
+	Address string `json:"address"` // HOST:PORT
+	Message string `json:"message"` // the error
 }
 
 // Access describes the certificates and users that a member has loaded.

@@ -32,8 +32,17 @@ func hostPort(to raft.Destination) string {
 // cannot be trusted for replication.
 var ErrObserver = fmt.Errorf("%w: it has the certificate of an observer", ErrMisdirected)
 
-// dial connects and performs the handshakes. It closes the connection on error.
+// dial opens a connection, and reports the result to OnDial unless the attempt was canceled.
 func (p *Peers) dial(ctx context.Context, to raft.Destination) (*checkedConn, error) {
+	c, err := p.open(ctx, to)
+	if p.OnDial != nil && ctx.Err() == nil {
+		p.OnDial(to, err)
+	}
+	return c, err
+}
+
+// open connects and performs the handshakes. It closes the connection on error.
+func (p *Peers) open(ctx context.Context, to raft.Destination) (*checkedConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.RequestTimeout)
 	defer cancel()
 	c, err := p.connect(ctx, to)

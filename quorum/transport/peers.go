@@ -55,6 +55,9 @@ type Peers struct {
 	OnReply    func(Reply)
 	OnLost     func(raft.ConnectionLost)
 	OnProgress func(raft.Receiving)
+	// OnDial gets the result of each attempt to open a connection, including the handshakes. It is called like OnReply, but calls for one
+	// destination may overlap. It may be nil.
+	OnDial func(to raft.Destination, err error)
 
 	mu        sync.Mutex
 	peers     map[raft.NodeID]*peer

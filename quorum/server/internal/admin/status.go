@@ -23,8 +23,9 @@ func (s *Handlers) Status(v *published.View) status.Member {
 		Revision:     s.Config.Revision,
 		ObserverOnly: s.Config.ObserverOnly,
 
-		Ready:  ready,
-		Reason: reason,
+		Ready:       ready,
+		Reason:      reason,
+		Unreachable: v.Unreachable,
 
 		Role:    v.Role.String(),
 		IsVoter: v.IsVoter,

@@ -41,6 +41,8 @@ type View struct {
 	Draining       bool           // a graceful stop has begun
 	Recent         []status.Event // the latest events; views share the slice, so never modify it
 
+	Unreachable *status.UnreachablePeer // while LacksLeader is true: a peer that this member cannot connect to, or nil
+
 	FetchTimeout int64 // the fetch timeout in nanoseconds, the unit of raft.Instant
 }
 
@@ -152,16 +154,40 @@ func (v *View) Ready() (bool, string) {
 	case v.Lacks.Offset > 0 && v.Stalled():
 		return false, fmt.Sprintf("cannot reach a leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
 			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)
-	case v.Leader == raft.None || v.Role != raft.Follower:
-		return false, "no leader is known"
-	case v.LeaderContact < 0:
-		return false, "has not fetched from the leader yet"
-	case v.Now-v.LeaderContact > raft.Instant(2*v.FetchTimeout):
-		return false, "cannot fetch from the leader"
+	case v.LacksLeader():
+		return false, v.whyNoLeader() + v.unreachableClause()
 	case !v.CaughtUp:
 		return false, "is catching up with the leader"
 	}
 	return true, ""
+}
+
+// LacksLeader reports whether the member neither leads nor fetches from a leader.
+func (v *View) LacksLeader() bool { return v.whyNoLeader() != "" }
+
+func (v *View) whyNoLeader() string {
+	switch {
+	case v.Role == raft.Leader:
+		return ""
+	case v.Leader == raft.None || v.Role != raft.Follower:
+		return "no leader is known"
+	case v.LeaderContact < 0:
+		return "has not fetched from the leader yet"
+	case v.Now-v.LeaderContact > raft.Instant(2*v.FetchTimeout):
+		return "cannot fetch from the leader"
+	}
+	return ""
+}
+
+func (v *View) unreachableClause() string {
+	switch p := v.Unreachable; {
+	case p == nil:
+		return ""
+	case p.NodeID < 0:
+		return fmt.Sprintf("; cannot reach the bootstrap server %s: %s", p.Address, p.Message)
+	default:
+		return fmt.Sprintf("; cannot reach voter %d at %s: %s", p.NodeID, p.Address, p.Message)
+	}
 }
 
 // Stalled reports whether a member that is not the leader has stopped receiving records: its disk is
