@@ -173,6 +173,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.discardClaim(ctx, mq, a)
 	case plan.ReplanClaim:
 		return r.replanClaim(ctx, mq, a)
+	case plan.RecordImage:
+		return client.IgnoreNotFound(r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationStableImage, resources.EncodeImageRecord(a.Record)))
 	case plan.RecordFormatted:
 		if err := r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationFormatted, string(a.UID)); err != nil {
 			return err

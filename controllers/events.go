@@ -29,6 +29,7 @@ const (
 	eventLeaderTrialCutShort   = "LeaderTrialCutShort"
 	eventImageReverted         = "ImageReverted"
 	eventImageKept             = "ImageKept"
+	eventImageFromClaims       = "ImageFromClaims"
 	eventVoterAdded            = "VoterAdded"
 	eventVoterRemoved          = "VoterRemoved"
 	eventVoterReplaced         = "VoterReplaced"

@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,7 +17,8 @@ import (
 // that pinning the current image restarts nothing.
 
 // resolveImage chooses the members' image: spec.image if it is set, otherwise the operator's image with upgradePolicy
-// Follow, otherwise the one chosen when spec.image was removed, otherwise that of the newest revision or of the identity record.
+// Follow, otherwise the one chosen when spec.image was removed, otherwise that of the newest revision, otherwise
+// the one that the PVCs record.
 func (s *scope) resolveImage() error {
 	spec := v1alpha1.Resolve(&s.mq.Spec)
 	s.image = s.obs.Want.Image
@@ -32,17 +34,26 @@ func (s *scope) resolveImage() error {
 		s.obs.Want.KeptImageHint = s.keptImageHint()
 		return err
 	}
-	if s.obs.Identity != nil {
-		s.image = s.obs.Identity.Image
-	}
 	if n := len(s.revisions); n > 0 {
-		newest, err := resources.ReadRevision(s.revision(s.revisions[n-1].Name))
-		if err != nil {
-			return err
-		}
-		s.image = newest.Image
+		var err error
+		s.image, err = s.revisionImage(s.revisions[n-1].Name)
+		return err
 	}
+	if s.obs.Identity != nil {
+		s.image, s.imageFromClaims = s.obs.Identity.Image, true
+	}
+	s.image = cmp.Or(plan.RecordedImage(s.obs).Image, s.image)
 	return nil
+}
+
+// observeStableImage finds the image that the PVCs should record. Outside an update, it decodes no revision.
+func (s *scope) observeStableImage() {
+	stable, wanted := plan.StableRevision(s.obs), s.obs.Revision
+	if stable == wanted.Name || slices.Contains(wanted.VotersAlike, stable) {
+		s.obs.StableImage = s.image
+	} else if stored := s.stored(stable); stored != nil {
+		s.obs.StableImage = stored.Image
+	}
 }
 
 // resolveRemovedImage sets the image and its source if this operator has seen spec.image removed under the policy Manual.
@@ -58,6 +69,7 @@ func (s *scope) resolveRemovedImage() error {
 		return nil
 	}
 	stable, err := s.revisionImage(s.obs.Memory.StableRevision)
+	stable = cmp.Or(stable, plan.RecordedImage(s.obs).Image) // a resource that was applied again has no stable revision yet
 	if err != nil || stable == "" {
 		return err
 	}
@@ -151,5 +163,19 @@ func (r *MetadataQuorumReconciler) announceImage(s *scope, old, next *v1alpha1.M
 	case v1alpha1.ImageFromMembers:
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventImageKept, actionRoll, "%s", s.keptImageHint())
 	case v1alpha1.ImageFromSpec:
+	}
+}
+
+// announceImageFromClaims records an event when the first revision of a resource has taken its image from retained PVCs.
+func (r *MetadataQuorumReconciler) announceImageFromClaims(s *scope) {
+	switch {
+	case !s.imageFromClaims:
+	case plan.RecordedImage(s.obs).Image != "":
+		r.event(s.mq, nil, corev1.EventTypeNormal, eventImageFromClaims, actionRoll,
+			"spec.image is not set, so the members start with %s, the image of the last stable revision on these PVCs", s.image)
+	default:
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventImageFromClaims, actionRoll,
+			"spec.image is not set, and the PVCs record only the image from the time of their creation, so the members start with %s. "+
+				"If the quorum has been upgraded since, set spec.image", s.image)
 	}
 }

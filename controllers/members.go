@@ -36,6 +36,9 @@ func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a 
 	pvc, want := resources.Claim(s.mq, a, plan.ClaimSize(s.obs)), s.obs.Want
 	pvc.Annotations[v1alpha1.AnnotationStorageRequest] = want.StorageRequest()
 	pvc.Annotations[v1alpha1.AnnotationRevision] = s.obs.Revision.Name
+	if record := plan.ImageRecordForNewClaim(s.obs); record.Image != "" {
+		pvc.Annotations[v1alpha1.AnnotationStableImage] = resources.EncodeImageRecord(record)
+	}
 	if want.Migrate {
 		admitted := pvc.DeepCopy()
 		if err := r.create(ctx, s.mq, admitted, client.DryRunAll); err != nil {

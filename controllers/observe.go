@@ -41,16 +41,19 @@ type scope struct {
 
 	image       string                      // the image of the wanted revision
 	imageSource *v1alpha1.ImageSourceStatus // nil unless spec.image is set, or this operator has seen it removed
-	shared      []resources.Object
-	outside     outside
-	revisions   []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
-	unstored    *resources.Stored           // the wanted revision, if it is valid and not stored yet
-	targets     []Target                    // members that have an address
-	handoff     *status.Handoff             // the member's report from which obs.Handoff was derived
-	answers     []*status.Member
-	mounting    []int32   // members whose Pods mount their Secrets
-	security    *security // nil: the quorum has no certificates
-	backup      backup
+	// imageFromClaims is true if no revision is left of a quorum that has run, so that its PVCs decide the image.
+	imageFromClaims bool
+
+	shared    []resources.Object
+	outside   outside
+	revisions []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
+	unstored  *resources.Stored           // the wanted revision, if it is valid and not stored yet
+	targets   []Target                    // members that have an address
+	handoff   *status.Handoff             // the member's report from which obs.Handoff was derived
+	answers   []*status.Member
+	mounting  []int32   // members whose Pods mount their Secrets
+	security  *security // nil: the quorum has no certificates
+	backup    backup
 
 	labels map[types.UID]map[string]string // labels to restore, by object
 	// earlierVolumes is the warning about the PVs of an earlier quorum with this name, or "".
@@ -148,6 +151,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 			return s, cmp.Or(s.loadErr, err)
 		}
 	}
+	s.observeStableImage()
 	if err := s.checkConfigSupport(); err != nil {
 		return nil, err
 	}

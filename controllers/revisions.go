@@ -49,6 +49,7 @@ func (r *MetadataQuorumReconciler) createRevision(ctx context.Context, s *scope,
 		if err := r.create(ctx, s.mq, resources.Revision(s.mq, rendered, s.nextNumber())); err != nil {
 			return err
 		}
+		r.announceImageFromClaims(s)
 	}
 	var rev appsv1.ControllerRevision
 	if err := r.APIReader.Get(ctx, client.ObjectKey{Namespace: s.mq.Namespace, Name: name}, &rev); err != nil {

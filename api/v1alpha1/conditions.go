@@ -305,6 +305,9 @@ const (
 	AnnotationInitialVoters = "kraft-operator.io/initial-voters"
 	// AnnotationImage on a PVC is the image that the identity ConfigMap pins.
 	AnnotationImage = "kraft-operator.io/image"
+	// AnnotationStableImage on a PVC is the image of the last stable revision, and the time when the operator first
+	// recorded it. A resource that is applied again without spec.image gets the image with the newest time.
+	AnnotationStableImage = "kraft-operator.io/stable-image"
 	// AnnotationStorageRequest on a PVC is the StorageClass, access mode and size that the spec had when the
 	// PVC was created.
 	AnnotationStorageRequest = "kraft-operator.io/storage-request"

@@ -136,6 +136,35 @@ var _ = Describe("A quorum that is deleted", func() {
 		expectSteadyState(ctx, op, again)
 	}, SpecTimeout(2*time.Minute))
 
+	It("runs its last stable image when it is applied again, or says that it has only its first", func(ctx SpecContext) {
+		b := newQuorum().voters(1)
+		_, mq := b.start(ctx)
+		expectCurrent(ctx, mq)
+		Expect(patchSpec(ctx, mq, `image: `+imageB)).To(Succeed())
+		expectRolled(ctx, mq, imageB)
+		applyAgain := func(meanwhile func()) {
+			Expect(c.Delete(ctx, mq)).To(Succeed())
+			Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(Succeed())
+			meanwhile()
+			mq = b.create(ctx)
+			expectCurrent(ctx, mq)
+		}
+		applyAgain(func() {})
+		Expect(membersOf(ctx, mq)["q-0"].Spec.Containers[0].Image).To(Equal(imageB))
+		eventuallyEvents(ctx, mq, "ImageFromClaims").Should(ContainElement(ContainSubstring(imageB + ", the image of the last stable revision")))
+
+		By("removing the record, which operators before 0.8.0 did not write")
+		applyAgain(func() {
+			Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
+			for _, pvc := range claimsOf(ctx, mq) {
+				patch := `{"metadata":{"annotations":{"` + v1alpha1.AnnotationStableImage + `":null}}}`
+				Expect(c.Patch(ctx, &pvc, client.RawPatch("application/merge-patch+json", []byte(patch)))).To(Succeed())
+			}
+		})
+		eventuallyEvents(ctx, mq, "ImageFromClaims").Should(ContainElement(ContainSubstring(imageA + ". If the quorum has been upgraded")))
+		Expect(claimsOf(ctx, mq)).To(HaveEach(HaveField("Annotations", HaveKeyWithValue(v1alpha1.AnnotationStableImage, HavePrefix(imageA+" ")))))
+	}, SpecTimeout(2*time.Minute))
+
 	It("is adopted only under its own cluster id, and never bootstrapped over", func(ctx SpecContext) {
 		builder := newQuorum().voters(1)
 		_, mq := builder.start(ctx)

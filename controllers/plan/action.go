@@ -171,6 +171,12 @@ type (
 		Claim string
 		UID   types.UID
 	}
+	// RecordImage annotates a PVC with the image of the stable revision.
+	RecordImage struct {
+		Claim  string
+		UID    types.UID
+		Record ImageRecord
+	}
 	// MarkRecovery marks the PVC whose log a recovery keeps. A nil Recovery removes the mark.
 	MarkRecovery struct {
 		Claim    string

@@ -14,7 +14,8 @@
 //
 // Once the identity record exists, every step maintains the shared objects, revisions, owner
 // references, PVC sizes and the number of observers, and creates missing Pods. It also replaces pending
-// PVCs of a corrected spec (discard.go). These actions do not depend on the rules, and never stop a running voter.
+// PVCs of a corrected spec (discard.go), and records the stable image on the PVCs (image.go).
+// These actions do not depend on the rules, and never stop a running voter.
 //
 // # Rules
 //

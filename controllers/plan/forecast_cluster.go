@@ -140,6 +140,8 @@ func (c *simulation) applyToClaims(a Action) bool {
 		o.claim(a.Name).Deleting = true
 	case DiscardClaim:
 		o.claim(a.Name).Deleting = true
+	case RecordImage:
+		o.claim(a.Claim).StableImage = a.Record
 	case RecordFormatted:
 		o.claim(a.Claim).FormattedFor = a.UID
 	default:

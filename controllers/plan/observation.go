@@ -49,6 +49,8 @@ type Observation struct {
 	// VotersRevisions has, for each stored revision with settings for observers, the name that it would have without them.
 	VotersRevisions map[string]string
 	Nodes           []Node // by name; read only if Crowded says so
+	// StableImage is the image of the revision that StableRevision returns, or "" if that is unknown.
+	StableImage string
 
 	View    *View    // nil if no voter responded
 	Handoff *Handoff // the latest handoff that a member reports, or nil
@@ -177,6 +179,8 @@ type Claim struct {
 
 	ClusterID string
 	Image     string // the image that the identity record pins, copied here so that the record can be rebuilt
+	// StableImage is the PVC's record of the last stable revision's image.
+	StableImage ImageRecord
 	// Initial is the planned first voter set, without PVC UIDs. Every PVC carries it, including
 	// observers', so that any one is enough to rebuild the identity record. Only the PVCs that it names
 	// may be formatted as initial voters.

@@ -87,7 +87,7 @@ func Next(o Observation) Step {
 	}
 	standing := standing(o)
 	planned := firstRule(o, standing)
-	actions := slices.Concat(writeSecrets(o, planned), standing, keepParkedPods(standing, planned.Actions), backupActions(o))
+	actions := slices.Concat(writeSecrets(o, planned), standing, keepParkedPods(standing, planned.Actions), backupActions(o), recordImage(o))
 	actions = withoutConflicts(o, actions)
 	found := findings{
 		rule:         planned.finding(),

@@ -109,6 +109,10 @@ func (a RecordFormatted) traits() (impact, string) {
 	return routine, fmt.Sprintf("mark PVC %s as formatted", a.Claim)
 }
 
+func (a RecordImage) traits() (impact, string) {
+	return optional, "record the members' image on PVC " + a.Claim
+}
+
 func (a MarkRecovery) traits() (impact, string) {
 	return routine, "update the recovery mark of PVC " + a.Claim
 }

@@ -70,6 +70,7 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		VolumeName:   pvc.Spec.VolumeName,
 		ClusterID:    pvc.Annotations[v1alpha1.AnnotationClusterID],
 		Image:        pvc.Annotations[v1alpha1.AnnotationImage],
+		StableImage:  imageRecord(pvc.Annotations[v1alpha1.AnnotationStableImage]),
 		Initial:      voters,
 		FormattedFor: types.UID(pvc.Annotations[v1alpha1.AnnotationFormatted]),
 		Deleting:     pvc.DeletionTimestamp != nil,
@@ -163,6 +164,21 @@ func resize(pvc *corev1.PersistentVolumeClaim) plan.Resize {
 	default:
 	}
 	return r
+}
+
+// EncodeImageRecord returns the value of AnnotationStableImage.
+func EncodeImageRecord(r plan.ImageRecord) string {
+	return r.Image + " " + r.At.UTC().Format(time.RFC3339)
+}
+
+// imageRecord parses the value of AnnotationStableImage. An invalid one counts as absent, so the operator writes it again.
+func imageRecord(value string) plan.ImageRecord {
+	space := strings.LastIndex(value, " ")
+	at, err := time.Parse(time.RFC3339, value[space+1:])
+	if err != nil || space <= 0 {
+		return plan.ImageRecord{}
+	}
+	return plan.ImageRecord{Image: value[:space], At: at.Truncate(time.Second)}
 }
 
 // Parked returns the value of AnnotationParked, which marks a PVC as retained but no longer used.
