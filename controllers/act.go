@@ -135,6 +135,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return client.IgnoreNotFound(r.annotate(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.AnnotationExternalAddresses, s.obs.External.Addresses))
 	case plan.WriteSecrets:
 		return r.writeSecrets(ctx, s)
+	case plan.RetainSecret:
+		return r.retainSecret(ctx, mq, a)
 	case plan.CreateRevision:
 		return r.createRevision(ctx, s, a.Name)
 	case plan.RaiseRevision:

@@ -16,6 +16,7 @@ import (
 
 // reportInvalidSpec is the whole reconcile of a quorum whose spec cannot be decoded. A default in place of the missing value could
 // restore the wrong point or end a restart, so the operator observes nothing, and changes only the conditions.
+// The exception is storage.whenDeleted: Retain.
 func (r *MetadataQuorumReconciler) reportInvalidSpec(ctx context.Context, mq *v1alpha1.MetadataQuorum, problem error) error {
 	finding := plan.Finding{Reason: v1alpha1.ReasonInvalidSpec, Message: problem.Error(), Stalled: true}
 	next := mq.DeepCopy()
@@ -24,14 +25,18 @@ func (r *MetadataQuorumReconciler) reportInvalidSpec(ctx context.Context, mq *v1
 	next.Status.OperatorVersion = version.Number
 	setConditions(&next.Status, &scope{mq: mq, obs: plan.Observation{Now: r.now()}}, finding)
 	observeMetrics(mq, &next.Status)
-	if equality.Semantic.DeepEqual(mq.Status.Conditions, next.Status.Conditions) && mq.Status.OperatorVersion == version.Number {
-		return nil
+	var retainErr error
+	if mq.DeletionTimestamp == nil && asksToRetain(mq, problem) {
+		retainErr = r.retainUnobserved(ctx, mq, &next.Status)
+	}
+	if equality.Semantic.DeepEqual(mq.Status, next.Status) {
+		return retainErr
 	}
 	if err := r.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("write status: %w", err)
 	}
 	r.event(mq, nil, corev1.EventTypeWarning, finding.Reason, actionObserve, "%s", finding.Message)
-	return nil
+	return retainErr
 }
 
 // unobservedCondition decides a condition of such a quorum. Those that follow the members become unknown.

@@ -56,6 +56,8 @@ type scope struct {
 	backup    backup
 
 	labels map[types.UID]map[string]string // labels to restore, by object
+	// secretsHidden is true if the operator may not read the Secrets, so that obs.OwnedSecrets is incomplete.
+	secretsHidden bool
 	// earlierVolumes is the warning about the PVs of an earlier quorum with this name, or "".
 	earlierVolumes string
 	recoveries     []v1alpha1.QuorumRecovery // for this quorum, oldest first
@@ -136,6 +138,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeClaims,         // needs the identity record
 		r.observeRevisions,      // needs the cluster ID and the pinned image
 		r.observePods,           // needs the PVCs and the wanted revision
+		r.observeOwnedSecrets,   // needs the Secrets, which observePods reads
 		r.observeAdoption,       // needs the Pods
 		r.observeEarlierVolumes, // needs the PVCs
 		r.observeBackup,         // needs the backup's Pod, which observePods finds

@@ -101,6 +101,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.ObservedGeneration = s.mq.Generation
 	next.OperatorVersion = version.Number
 	next.Effective = v1alpha1.Effective(&s.mq.Spec)
+	next.Effective.Storage.WhenDeleted = s.whenDeleted()
 	if o.Identity != nil && o.Identity.Baseline == nil {
 		next.Effective.Voters = o.Memory.SpecVoters // keep the old value until the Baseline is recorded
 	}

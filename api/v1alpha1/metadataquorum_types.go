@@ -159,8 +159,8 @@ type MetadataQuorumSpec struct {
 	// +kubebuilder:pruning:PreserveUnknownFields
 	PodTemplate *runtime.RawExtension `json:"podTemplate,omitempty"`
 
-	// Paused stops the operator from changing anything except the status. Members keep running. Default:
-	// false.
+	// Paused stops the operator from changing anything except the status. Members keep running. Only a change
+	// of storage.whenDeleted to Retain still takes effect. Default: false.
 	// +optional
 	Paused *bool `json:"paused,omitempty"`
 

@@ -153,7 +153,8 @@ type EffectiveStorage struct {
 	StorageClassName string `json:"storageClassName,omitempty"`
 	// AccessMode is the access mode of new PVCs.
 	AccessMode AccessMode `json:"accessMode"`
-	// WhenDeleted is what happens to the PVCs when the MetadataQuorum is deleted.
+	// WhenDeleted is what happens to the PVCs when the MetadataQuorum is deleted. It changes to Retain only once
+	// the PVCs and the CA's and users' Secrets have lost their owner references.
 	WhenDeleted RetentionPolicy `json:"whenDeleted"`
 	// WhenScaled is what happens to a PVC after a scale-down.
 	WhenScaled RetentionPolicy `json:"whenScaled"`

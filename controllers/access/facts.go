@@ -56,7 +56,7 @@ type Secret struct {
 	Data    map[string][]byte
 	Owned   bool // it is deleted with the resource
 	Written time.Time
-	// MetadataOutdated means that its labels or annotations differ from security.userSecrets.
+	// MetadataOutdated means that its labels or annotations differ from security.userSecrets, or do not protect it from pruning.
 	MetadataOutdated bool
 }
 

@@ -69,6 +69,43 @@ var _ = Describe("An object with a conflicting name", func() {
 })
 
 var _ = Describe("A paused quorum", func() {
+	It("gets storage.whenDeleted: Retain, but not Delete", func(ctx SpecContext) {
+		b := newQuorum().voters(1).mode(v1alpha1.ModeTLS)
+		b.Spec.Storage = &v1alpha1.StorageSpec{WhenDeleted: new(v1alpha1.Delete)}
+		_, mq := b.start(ctx)
+		expectCurrent(ctx, mq)
+		kept := []client.Object{}
+		for _, pvc := range claimsOf(ctx, mq) {
+			kept = append(kept, &pvc)
+		}
+		for _, name := range []string{"q-authority", "q-user-app"} {
+			kept = append(kept, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}})
+		}
+		current := func() []client.Object {
+			for _, obj := range kept {
+				obj.SetOwnerReferences(nil)
+				Expect(c.Get(ctx, client.ObjectKeyFromObject(obj), obj)).To(Succeed())
+			}
+			return kept
+		}
+		Expect(current()).To(HaveEach(HaveField("OwnerReferences", HaveLen(1))))
+
+		Expect(patchSpec(ctx, mq, `{paused: true, storage: {whenDeleted: Retain}}`)).To(Succeed())
+		Expect(expectCurrent(ctx, mq).Status.Effective.Storage.WhenDeleted).To(Equal(v1alpha1.Retain))
+		Expect(current()).To(HaveEach(HaveField("OwnerReferences", BeEmpty())))
+
+		Expect(patchSpec(ctx, mq, `storage: {whenDeleted: Delete}`)).To(Succeed())
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.ObservedGeneration).To(Equal(live.Generation))
+		})
+		Expect(current()).To(HaveEach(HaveField("OwnerReferences", BeEmpty())))
+
+		By("resuming, which also protects the Secrets from pruning")
+		Expect(patchSpec(ctx, mq, `{paused: false, storage: {whenDeleted: Retain}}`)).To(Succeed())
+		expectCurrent(ctx, mq)
+		Expect(current()).To(HaveEach(HaveField("Annotations", HaveKey("argocd.argoproj.io/sync-options"))))
+	}, SpecTimeout(time.Minute))
+
 	It("gets no writes except its status, and is updated once when it is resumed", long, func(ctx SpecContext) {
 		op, mq := newQuorum().observers(1).start(ctx)
 		expectSteadyState(ctx, op, mq)

@@ -78,6 +78,8 @@ type (
 		// Required is true if a restarted member might lack its Secret when the write fails.
 		Required bool
 	}
+	// RetainSecret removes a Secret's owner reference, and changes nothing else.
+	RetainSecret struct{ Name string }
 
 	// CreateRevision renders the spec and stores the result as a ControllerRevision and an immutable
 	// ConfigMap. If only the ConfigMap is missing, it is recreated from the ControllerRevision.

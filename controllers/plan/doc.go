@@ -19,8 +19,9 @@
 //
 // # Rules
 //
-// Nothing is done for a resource that is paused or being deleted, and a hibernated one has its own
-// rules (hibernate.go). Otherwise the first rule that applies decides, so the order is the policy:
+// Nothing is done for a resource that is being deleted, a paused one only gets storage.whenDeleted: Retain (retain.go),
+// and a hibernated one has its own rules (hibernate.go).
+// Otherwise the first rule that applies decides, so the order is the policy:
 //
 //	identityConflict        PVCs, identity record and spec disagree: change nothing
 //	acceptRestored          a user has accepted restored PVCs: record them

@@ -184,6 +184,8 @@ func (c *simulation) applyToObjects(a Action) bool {
 		o.External.Surplus = slices.DeleteFunc(o.External.Surplus, func(s Shared) bool { return s.Kind == a.Kind && s.Name == a.Name })
 	case Adopt:
 		o.Orphans = slices.DeleteFunc(o.Orphans, func(orphan Orphan) bool { return orphan.UID == a.UID })
+	case RetainSecret:
+		o.OwnedSecrets = nil // one step has the actions for all
 	case WriteSecrets:
 		o.Security.WritesDue, o.Security.MembersWaiting = false, false
 	case ApplyBackupAccount:

@@ -39,6 +39,9 @@ type Observation struct {
 	External    External
 	Security    Security
 	Backup      Backup
+	// OwnedSecrets names the CA's and the users' Secrets that would be deleted with the quorum. They are observed only
+	// if storage.whenDeleted is Retain.
+	OwnedSecrets []string
 	// Restored says which backup the data came from. It is nil until a member knows whether there was a
 	// restore.
 	Restored  *Restored

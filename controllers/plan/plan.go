@@ -83,11 +83,11 @@ func Next(o Observation) Step {
 		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; " +
 			"storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
 	case o.Want.Paused:
-		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", RequeueAfter: pollPaused}
+		return paused(o)
 	}
 	standing := standing(o)
 	planned := firstRule(o, standing)
-	actions := slices.Concat(writeSecrets(o, planned), standing, keepParkedPods(standing, planned.Actions), backupActions(o), recordImage(o))
+	actions := slices.Concat(writeSecrets(o, planned), Retain(o), standing, keepParkedPods(standing, planned.Actions), backupActions(o), recordImage(o))
 	actions = withoutConflicts(o, actions)
 	found := findings{
 		rule:         planned.finding(),
@@ -100,6 +100,15 @@ func Next(o Observation) Step {
 	step := found.first().step(oneDisruption(actions)...)
 	step.Failed = planned.Failed
 	return step
+}
+
+// paused is the step of a paused quorum.
+func paused(o Observation) Step {
+	s := Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", Actions: Retain(o), RequeueAfter: pollPaused}
+	if len(s.Actions) > 0 {
+		s.RequeueAfter = pollBusy // Secrets are not watched
+	}
+	return s
 }
 
 // firstRule returns the step of the first rule that applies, without the routine actions.
@@ -256,7 +265,7 @@ func orphans(o Observation) []Action {
 	return acts
 }
 
-// claimMarks updates the PVCs' owner references according to storage.whenDeleted, and protects them
+// claimMarks gives the PVCs an owner reference if storage.whenDeleted is Delete, and protects them
 // from pruning.
 func claimMarks(o Observation) []Action {
 	var acts []Action
@@ -264,8 +273,8 @@ func claimMarks(o Observation) []Action {
 		if c.Deleting {
 			continue
 		}
-		if c.Owned != o.Want.DeleteWithQuorum {
-			acts = append(acts, OwnClaim{c.Name, c.UID, o.Want.DeleteWithQuorum})
+		if o.Want.DeleteWithQuorum && !c.Owned {
+			acts = append(acts, OwnClaim{Name: c.Name, UID: c.UID, Own: true})
 		}
 		if c.Exposed {
 			acts = append(acts, ProtectClaim{c.Name, c.UID})

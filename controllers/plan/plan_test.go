@@ -46,6 +46,19 @@ func TestQuietTimes(t *testing.T) {
 		"a paused quorum is left alone whatever else is wrong": {
 			o: quiet(upgrade(), noPod(0), ended(1), want(func(w *Want) { w.Paused, w.Observers = true, 9 })), reason: v1alpha1.ReasonPaused,
 		},
+		"a paused quorum gets whenDeleted: Retain": {
+			o: quiet(noPod(0), claims(func(c *Claim) { c.Owned, c.Exposed = true, true }, 1), func(o *Observation) {
+				o.Want.Paused, o.OwnedSecrets = true, []string{"s"}
+			}),
+			reason: v1alpha1.ReasonPaused, actions: []Action{OwnClaim{Name: "c1", UID: "u-c1"}, RetainSecret{Name: "s"}},
+		},
+		"a paused quorum does not get whenDeleted: Delete": {
+			o: quiet(want(func(w *Want) { w.Paused, w.DeleteWithQuorum = true, true })), reason: v1alpha1.ReasonPaused,
+		},
+		"a conflict of identity does not hold up whenDeleted: Retain": {
+			o:      quiet(claims(func(c *Claim) { c.Owned = true }, 1), want(func(w *Want) { w.ClusterID = "another" })),
+			reason: v1alpha1.ReasonIdentityConflict, stalled: true, actions: []Action{OwnClaim{Name: "c1", UID: "u-c1"}},
+		},
 		"missing objects are created, and outdated ones are updated": {
 			o: quiet(func(o *Observation) {
 				o.Shared = []Shared{{KindBudget, "orders-voters", "u-b", SharedOutdated}, {KindService, "orders-peers", "", SharedAbsent}, {KindServiceAccount, "orders-member", "u", SharedDeleting}}

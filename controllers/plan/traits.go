@@ -62,6 +62,10 @@ func (a WriteSecrets) traits() (impact, string) {
 	return optional, "write Secrets"
 }
 
+func (a RetainSecret) traits() (impact, string) {
+	return optional, fmt.Sprintf("set Secret %s to outlive the quorum", a.Name)
+}
+
 func (a CreateRevision) traits() (impact, string) { return routine, "create revision " + a.Name }
 
 func (a RaiseRevision) traits() (impact, string) { return routine, "return to revision " + a.Name }

@@ -41,9 +41,13 @@ func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, no
 func ReadSecret(mq *v1alpha1.MetadataQuorum, s *corev1.Secret) access.Secret {
 	// Without the annotation the time is zero, which counts as long ago.
 	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten])
+	owned := metav1.IsControlledBy(s, mq)
+	// A pause only removes the owner reference. The protection from pruning follows afterwards, and is no pending change until then.
+	paused := mq.Spec.Paused != nil && *mq.Spec.Paused
+	exposed := !owned && !paused && !Protected(s)
 	return access.Secret{
-		Data: s.Data, Owned: metav1.IsControlledBy(s, mq), Written: written,
-		MetadataOutdated: !hasCustomMetadata(s, secretMetadata(mq, s.Name)),
+		Data: s.Data, Owned: owned, Written: written,
+		MetadataOutdated: exposed || !hasCustomMetadata(s, secretMetadata(mq, s.Name)),
 	}
 }
 
