@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -111,6 +113,35 @@ func TestHandshakesOfStandbysComeLast(t *testing.T) {
 			t.Errorf("%d standbys have connected, with %d refusals; want about %d, and none", n, s.refused.Load(), standbys)
 		}
 	})
+}
+
+func TestOnlyTheALPNExtensionMarksAStandby(t *testing.T) {
+	for _, row := range []struct {
+		host      string
+		protocols []string
+		want      bool
+	}{
+		{"orders", []string{wire.StandbyProtocol}, true},
+		{"", []string{"h2", wire.StandbyProtocol}, true},
+		{"orders", []string{wire.StandbyProtocol + "-2"}, false},
+		{wire.StandbyProtocol, nil, false},
+		{wire.StandbyProtocol + "-bootstrap.shop.svc", []string{"h2"}, false},
+	} {
+		client, server := net.Pipe()
+		go tls.Client(client, &tls.Config{ServerName: row.host, NextProtos: row.protocols, InsecureSkipVerify: true}).Handshake() //nolint:errcheck // it gets no response
+		hello := make([]byte, handshakeBytes)
+		n, err := server.Read(hello)
+		server.Close()
+		if err != nil {
+			t.Fatal(err)
+		}
+		markEnd := bytes.LastIndex(hello, []byte(wire.StandbyProtocol)) + len(wire.StandbyProtocol)
+		for size := range n + 1 { // the read buffer may hold only a part of the record
+			if got, want := offersProtocol(hello[:size], wire.StandbyProtocol), row.want && size >= markEnd; got != want {
+				t.Fatalf("%d of %d bytes of a ClientHello for %q with the protocols %q: got %t, want %t", size, n, row.host, row.protocols, got, want)
+			}
+		}
+	}
 }
 
 func TestStandbysDoNotUseUpTheRateOfNewConnections(t *testing.T) {

@@ -2,13 +2,14 @@ package transport
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"net"
 	"time"
+
+	"golang.org/x/crypto/cryptobyte"
 
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -102,13 +103,37 @@ func (c *handshakeConn) awaitRecord() error {
 	if err != nil || c.hasTurn {
 		return err
 	}
-	// crypto/tls parses the ClientHello only during a turn. A client that has these bytes elsewhere in it delays only itself.
-	if isHello && bytes.Contains(record, []byte(wire.StandbyProtocol)) {
+	if isHello && offersProtocol(record, wire.StandbyProtocol) { // crypto/tls would parse the ClientHello only during a turn
 		c.pending.markStandby()
 	}
 	err = c.pending.takeTurn()
 	c.hasTurn = err == nil
 	return err
+}
+
+// offersProtocol reports whether the ClientHello in a TLS record has the protocol in its ALPN extension (RFC 7301). The record
+// may be cut off after that extension.
+func offersProtocol(record []byte, protocol string) bool {
+	const (
+		fixedBytes    = 5 + 4 + 2 + 32 // the headers of the record and the message, the version and the random
+		extensionALPN = 16
+	)
+	hello := cryptobyte.String(record)
+	var sessionID, ciphers, compression, extension, names, name cryptobyte.String
+	ok := hello.Skip(fixedBytes) && hello.ReadUint8LengthPrefixed(&sessionID) && hello.ReadUint16LengthPrefixed(&ciphers) &&
+		hello.ReadUint8LengthPrefixed(&compression) && hello.Skip(2) // the length of all extensions
+	for kind := uint16(0); ok && kind != extensionALPN; {
+		ok = hello.ReadUint16(&kind) && hello.ReadUint16LengthPrefixed(&extension)
+	}
+	if !ok || !extension.ReadUint16LengthPrefixed(&names) {
+		return false
+	}
+	for names.ReadUint8LengthPrefixed(&name) {
+		if string(name) == protocol {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *handshakeConn) peek(n int) ([]byte, error) {
