@@ -1,8 +1,10 @@
 package server
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,15 +12,19 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// filteredFetch sends a Table's Fetch that may wait for a second.
-func (c *cluster) filteredFetch(m *testMember, offset int64, epoch int32, f wire.Filter) (kmsg.FetchResponseTopicPartition, *wire.Scan) {
+// tableFetch returns a Table's Fetch that may wait for a second.
+func tableFetch(offset int64, epoch int32, f wire.Filter) *kmsg.FetchRequest {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = offset, epoch, 1<<20
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes = 1000, 1
+	req.Version, req.MaxWaitMillis, req.MinBytes = 12, 1000, 1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	wire.SetFilter(req, f)
-	resp := mustAsk[*kmsg.FetchResponse](c, m, pinned{req, 12})
+	return req
+}
+
+func (c *cluster) filteredFetch(m *testMember, offset int64, epoch int32, f wire.Filter) (kmsg.FetchResponseTopicPartition, *wire.Scan) {
+	resp := mustAsk[*kmsg.FetchResponse](c, m, pinned{tableFetch(offset, epoch, f), 12})
 	return resp.Topics[0].Partitions[0], wire.ScanOf(resp)
 }
 
@@ -61,4 +67,43 @@ func TestFilteredFetchKeepsTheEpochOfWhatItSkips(t *testing.T) {
 			t.Errorf("got %d bytes and %+v, want none and %+v", len(p.RecordBatches), scan, want)
 		}
 	})
+}
+
+func TestWaitsOfIdleTablesEndTogether(t *testing.T) {
+	const tables, polls = 140, 5
+	for name, prefix := range map[string]string{"with a prefix": "flags/", "without a prefix": ""} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 1, 0)
+				m := c.leader()
+				c.produceRaw(m, batchOf(t, 3, 10), -1)
+				end := c.topicEnd(m)
+				var mu sync.Mutex
+				wakeups := map[time.Time]bool{}
+				var polling sync.WaitGroup
+				start := time.Now()
+				for range tables {
+					w := newWire(t, m)
+					polling.Go(func() {
+						for i := range polls {
+							began := time.Now()
+							w.request("quorum", tableFetch(end, -1, wire.Filter{Prefix: prefix}))
+							// Only the first wait is shorter, so a Table polls no more often than before.
+							if took := time.Since(began); took > time.Second || took < 900*time.Millisecond || (i > 0 && took != time.Second) {
+								t.Errorf("poll %d took %v, want a second", i, took)
+							}
+							mu.Lock()
+							wakeups[time.Now()] = true
+							mu.Unlock()
+						}
+					})
+					time.Sleep(7 * time.Millisecond)
+				}
+				polling.Wait()
+				if most := int(time.Since(start) / (100 * time.Millisecond)); len(wakeups) > most {
+					t.Errorf("the member responded to %d polls at %d instants, want at most %d", tables*polls, len(wakeups), most)
+				}
+			})
+		})
+	}
 }

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"errors"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
@@ -25,6 +26,10 @@ func (s *Service) Consume(r *Request, read replica.Read, form Form, filter *wire
 	if filter != nil && filter.Prefix != "" && s.options.Keyed {
 		s.serveFiltered(r, read, filter)
 		return
+	}
+	if filter != nil {
+		now := s.member.Now()
+		read.MaxWait = time.Duration(endOfWait(now, read.MaxWait) - now)
 	}
 	s.askForRange(consumerFetch{Request: r, read: read, form: form, ofTable: filter != nil})
 }

@@ -32,7 +32,6 @@ type poll struct {
 	// These fields are guarded by polls.mu.
 	eager bool  // any progress ends the wait
 	tail  *tail // where the poll waits; nil if it does not
-	timer *time.Timer
 }
 
 // scanFor limits how long one response scans, so that a reader sees progress however few records it gets.
@@ -45,7 +44,7 @@ func (s *Service) serveFiltered(r *Request, read replica.Read, filter *wire.Filt
 	p := &poll{
 		Request: r, prefix: prefix, eager: filter.Eager,
 		leaderEpoch: read.LeaderEpoch, from: read.Offset, position: keyfilter.Position{Next: read.Offset, Epoch: -1},
-		end: v.TopicEnd, deadline: s.member.Now().Add(read.MaxWait),
+		end: v.TopicEnd, deadline: endOfWait(s.member.Now(), read.MaxWait),
 	}
 	s.polls.begin(p)
 	if !s.waitInTail(p) {

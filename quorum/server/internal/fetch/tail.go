@@ -17,6 +17,22 @@ type polls struct {
 	mu     sync.Mutex
 	byConn map[*transport.Conn]*poll // the latest poll of each connection, until its response
 	tail   *tail                     // where polls wait; nil if none has for a while
+	// expiring holds the polls in a tail by their deadline. Each entry has a timer, which removes it.
+	expiring map[raft.Instant]map[*poll]struct{}
+}
+
+// waitGrain is the time between the instants at which the waits of Tables end. Most Tables are idle, and waking up for each of
+// them would cost a member as much as the response.
+const waitGrain = 100 * time.Millisecond
+
+// endOfWait returns when a Table's wait ends. It rounds down, so that no Table waits longer than it has asked for, and leaves
+// alone a wait that would lose more than a quarter.
+func endOfWait(now raft.Instant, wait time.Duration) raft.Instant {
+	end := now.Add(wait)
+	if wait < 4*waitGrain {
+		return end
+	}
+	return end - end%raft.Instant(waitGrain)
 }
 
 // tail holds the polls that wait in one epoch. Its goroutine (followLog) is the only one that the replica wakes for them. It
@@ -31,6 +47,7 @@ func (ps *polls) begin(p *poll) {
 	defer ps.mu.Unlock()
 	if ps.byConn == nil {
 		ps.byConn = map[*transport.Conn]*poll{}
+		ps.expiring = map[raft.Instant]map[*poll]struct{}{}
 	}
 	ps.byConn[p.Conn] = p
 }
@@ -68,34 +85,44 @@ func (s *Service) waitInTail(p *poll) bool {
 	if !t.Add(p, p.prefix, p.position.Next) {
 		return false
 	}
-	p.tail, p.timer = t, time.AfterFunc(wait, func() { s.expirePoll(p) })
+	p.tail = t
+	if s.polls.expiring[p.deadline] == nil {
+		deadline := p.deadline // the timer must not keep the poll in memory
+		s.polls.expiring[deadline] = map[*poll]struct{}{}
+		time.AfterFunc(wait, func() { s.expirePolls(deadline) })
+	}
+	s.polls.expiring[p.deadline][p] = struct{}{}
 	return true
 }
 
 // leaveTail takes a poll out of its tail, and reports whether it was there. The caller holds polls.mu.
-func (p *poll) leaveTail() bool {
+func (ps *polls) leaveTail(p *poll) bool {
 	if p.tail == nil || !p.tail.Remove(p, p.prefix) {
 		return false
 	}
-	p.leftTailAt(p.tail.Position())
+	ps.leftTailAt(p, p.tail.Position())
 	return true
 }
 
 // leftTailAt ends the wait of a poll for whose prefix the log has nothing before a position. The caller holds polls.mu.
-func (p *poll) leftTailAt(position keyfilter.Position) {
-	p.timer.Stop()
+func (ps *polls) leftTailAt(p *poll, position keyfilter.Position) {
+	delete(ps.expiring[p.deadline], p)
 	p.tail = nil
 	if position.Next > p.position.Next {
 		p.position = position
 	}
 }
 
-// expirePoll tells a reader that has waited in vain how far the log has grown.
-func (s *Service) expirePoll(p *poll) {
+// expirePolls tells the readers that have waited in vain until a deadline how far the log has grown.
+func (s *Service) expirePolls(deadline raft.Instant) {
 	s.polls.mu.Lock()
-	waited := p.leaveTail()
+	expired := s.polls.expiring[deadline]
+	delete(s.polls.expiring, deadline)
+	for p := range expired {
+		s.polls.leaveTail(p)
+	}
 	s.polls.mu.Unlock()
-	if waited {
+	for p := range expired {
 		s.respond(p, scanned{Position: p.position}, p.end)
 	}
 }
@@ -107,7 +134,7 @@ func (s *Service) Hurry(conn *transport.Conn) {
 	waited := false
 	if p != nil {
 		p.eager = true
-		waited = p.leaveTail()
+		waited = s.polls.leaveTail(p)
 	}
 	s.polls.mu.Unlock()
 	if waited {
@@ -126,7 +153,7 @@ func (s *Service) followLog(t *tail) {
 	}
 	left := t.Clear()
 	for _, p := range left {
-		p.leftTailAt(t.Position())
+		s.polls.leftTailAt(p, t.Position())
 	}
 	s.polls.mu.Unlock()
 	for _, p := range left {
@@ -156,7 +183,7 @@ func (s *Service) advance(t *tail) bool {
 	s.polls.mu.Lock()
 	touched := t.Advance(keys)
 	for _, p := range touched {
-		p.leftTailAt(before)
+		s.polls.leftTailAt(p, before)
 	}
 	s.polls.mu.Unlock()
 	for some := range slices.Chunk(touched, readsPerGoroutine) {
