@@ -32,6 +32,20 @@ func (b Batch) HasRecordFrom(offset int64) bool {
 	return false
 }
 
+// HasRecordFrom reports whether any batch of raw, which must be validated, has a record from the offset on.
+func HasRecordFrom(raw []byte, offset int64) bool {
+	for h, err := range Headers(raw) {
+		if err != nil {
+			break
+		}
+		if (Batch{Header: h, Raw: raw[:h.Size]}).HasRecordFrom(offset) {
+			return true
+		}
+		raw = raw[h.Size:]
+	}
+	return false
+}
+
 // DropEmpty removes the batches that have no record from the offset on, including control batches. raw must be
 // validated, and is overwritten.
 func DropEmpty(raw []byte, offset int64) []byte {

@@ -15,6 +15,7 @@ import (
 type Range struct {
 	offset, end int64
 	maxBytes    int
+	needsRecord bool // see WithRecord
 
 	dir       *storage.Dir
 	logOnly   bool  // the range does not begin with the newest snapshot
@@ -40,6 +41,14 @@ func (r *Replica) rangeOf(e Read) *Range {
 func (g *Range) Between(offset, end int64) *Range {
 	other := *g
 	other.offset, other.end = offset, end
+	return &other
+}
+
+// WithRecord returns a Range like g whose reads have a record, unless none is left before the end. If the batches at its
+// offset have none, such as control batches and those that compaction has emptied, a read begins at the next record instead.
+func (g *Range) WithRecord() *Range {
+	other := *g
+	other.needsRecord = true
 	return &other
 }
 
@@ -100,6 +109,12 @@ func (r Reader) Read(g *Range, buf []byte) ([]byte, error) {
 		read = r.dir.Log.Read
 	}
 	records, err := read(buf, g.offset, g.maxBytes, g.end)
+	if err == nil && g.needsRecord && !record.HasRecordFrom(records, g.offset) {
+		var next int64
+		if next, err = r.nextRecord(g, g.offset); err == nil && next < g.end {
+			records, err = read(records, next, g.maxBytes, g.end)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the log at offset %d: %w", g.offset, err)
 	}
@@ -112,16 +127,12 @@ func (r Reader) Read(g *Range, buf []byte) ([]byte, error) {
 // ReadRecords is like Read, but returns only batches with records from the range's offset on. It skips any number of
 // other batches to find one, so an empty result means that the range has no record.
 func (r Reader) ReadRecords(g *Range) ([]byte, error) {
-	nextRecord := r.dir.NextRecord
-	if g.logOnly {
-		nextRecord = r.dir.Log.NextRecord
-	}
 	for offset := g.offset; offset < g.end; {
 		raw, err := r.Read(g.Between(offset, g.end), nil)
 		if raw = record.DropEmpty(raw, offset); err != nil || len(raw) > 0 {
 			return raw, err
 		}
-		if offset, err = nextRecord(offset, g.end); err != nil {
+		if offset, err = r.nextRecord(g, offset); err != nil {
 			return nil, fmt.Errorf("find a record after offset %d: %w", g.offset, err)
 		}
 	}
@@ -131,6 +142,14 @@ func (r Reader) ReadRecords(g *Range) ([]byte, error) {
 	return nil, nil
 }
 
+// nextRecord returns where the first record of a range from an offset on can be read, or the range's end if there is none.
+func (r Reader) nextRecord(g *Range, offset int64) (int64, error) {
+	if g.logOnly {
+		return r.dir.Log.NextRecord(offset, g.end)
+	}
+	return r.dir.NextRecord(offset, g.end)
+}
+
 // Find is like Read, for a caller that can send the batches directly from their file.
 func (r Reader) Find(g *Range) (storage.Records, error) {
 	find := r.dir.FindFrom
@@ -138,7 +157,15 @@ func (r Reader) Find(g *Range) (storage.Records, error) {
 		find = r.dir.Log.Find
 	}
 	found, err := find(g.offset, g.maxBytes, g.end)
+	if err == nil && g.needsRecord && !found.HasRecord {
+		var next int64
+		if next, err = r.nextRecord(g, g.offset); err == nil && next < g.end {
+			found.Close()
+			found, err = find(next, g.maxBytes, g.end)
+		}
+	}
 	if err != nil {
+		found.Close()
 		return storage.Records{}, fmt.Errorf("read the log at offset %d: %w", g.offset, err)
 	}
 	if r.dir.Covered(g.committed) {

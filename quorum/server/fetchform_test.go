@@ -185,7 +185,7 @@ func (l *randomLog) checkReaders() {
 	synctest.Wait() // for a compaction
 	w := newWire(l.t, m)
 	defer w.conn.Close()
-	stored := l.read(w, testReader{clientID: "app", version: 12, maxBytes: 1 << 20}, 0, end, nil)
+	stored := l.read(w, testReader{clientID: "quorum", version: 12, maxBytes: 1 << 20}, 0, end, nil)
 	for key, offset := range l.newest {
 		if !slices.Contains(stored, offset) {
 			l.t.Fatalf("the topic has the offsets %v, without %d of key %s", stored, offset, key)
@@ -221,14 +221,14 @@ func (l *randomLog) read(w *wireClient, r testReader, at, end int64, stored []in
 		}
 		recordIsLeft := len(stored) > 0 && stored[len(stored)-1] >= at
 		switch {
-		case r.version >= 11:
+		case r.version >= 11 && (r.clientID == "quorum" || !recordIsLeft):
 		case r.clientID == "quorum":
 			expect(!slices.ContainsFunc(batches, record.Header.IsControl), "no control batch")
-			same, _ := batchesOf(l.t, testReader{clientID: "app", version: 12, maxBytes: r.maxBytes}.fetch(w, at).RecordBatches, at)
+			same, _ := batchesOf(l.t, testReader{clientID: "quorum", version: 12, maxBytes: r.maxBytes}.fetch(w, at).RecordBatches, at)
 			expect(slices.EqualFunc(batches, same, func(a, b record.Header) bool { return a.LastOffset() == b.LastOffset() }), "a batch for each stored one")
 		case recordIsLeft:
 			expect(len(offsets) > 0, "a record")
-			expect(!slices.ContainsFunc(batches, func(h record.Header) bool { return h.IsControl() || h.Count == 0 }), "only batches with records")
+			expect(r.version >= 11 || !slices.ContainsFunc(batches, func(h record.Header) bool { return !h.HasRecords() }), "only batches with records")
 			all, at = append(all, offsets...), offsets[len(offsets)-1]+1 // such a client may advance only by records
 			continue
 		case r.version == 10:
@@ -241,6 +241,32 @@ func (l *randomLog) read(w *wireClient, r testReader, at, end int64, stored []in
 		all, at = append(all, offsets...), batches[len(batches)-1].NextOffset()
 	}
 	return all
+}
+
+// A large response is sent from its file, and must have a record too.
+func TestLargeResponseHasARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0, "metadata.log.max.snapshot.interval.ms=20000")
+		m := c.leader()
+		w := newWire(t, m)
+		write := func(b *record.Builder) int64 {
+			raw, _ := b.Build(0, 0)
+			request := produce(raw, -1).(pinned).Request
+			request.SetVersion(12)
+			return w.request("app", request).(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
+		}
+		for producer := range int64(2000) { // each leaves an empty batch of 61 bytes
+			write(record.NewBuilder(1, record.None).Producer(producer, 0, 0).Append(1, []byte("k"), []byte("v")))
+		}
+		last := write(record.NewBuilder(1, record.None).Append(1, []byte("k"), make([]byte, 1<<20)))
+		time.Sleep(time.Minute)
+		for clientID, want := range map[string][]int64{"app": {last}, "quorum": nil} {
+			got := testReader{clientID: clientID, version: 12, maxBytes: 1 << 20}.fetch(w, 0).RecordBatches
+			if _, offsets := batchesOf(t, got, 0); !slices.Equal(offsets, want) || len(got) < 100_000 {
+				t.Errorf("%s gets %d bytes with the offsets %v, want a large response with %v", clientID, len(got), offsets, want)
+			}
+		}
+	})
 }
 
 // Where no record is left before the end, kafka-go's Fetch waits for the next one instead of spinning.

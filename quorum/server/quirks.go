@@ -56,16 +56,18 @@ func addStandIns(m *wire.MetadataResponse, table *wire.MemberTable) {
 	}
 }
 
-// skipsControlSince is the first Fetch version whose clients all skip batches without records.
+// skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches between records.
 const skipsControlSince = 11
 
 // fetchForm chooses the form in which a consumer gets the log.
 func (r *request) fetchForm() fetch.Form {
 	switch {
-	case r.Version >= skipsControlSince:
+	case r.isOwnClient() && r.Version >= skipsControlSince:
 		return fetch.AsStored
 	case r.isOwnClient():
 		return fetch.WithoutGaps
+	case r.Version >= skipsControlSince:
+		return fetch.WithRecord
 	case r.mayBeKafkaGo():
 		return fetch.NeverEmpty
 	default:

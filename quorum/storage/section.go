@@ -15,6 +15,8 @@ import (
 type Records struct {
 	Bytes   []byte
 	Section *Section // if not nil, holds the batches instead of Bytes
+	// HasRecord is set by Find and FindFrom if an application gets a record of the batches; see record.HasRecordFrom.
+	HasRecord bool
 }
 
 // Size is the length of the batches together.
@@ -84,13 +86,16 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	// Grow the buffer here rather than in v.read, so that the pool keeps the larger buffer.
 	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-position(v.index, v.from, offset))))
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
-	switch {
-	case err != nil:
+	if err != nil {
 		return Records{}, err
-	case len(data) < copyBelow:
-		return Records{Bytes: bytes.Clone(data)}, nil
 	}
-	return Records{Section: &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}}, nil
+	found := Records{HasRecord: record.HasRecordFrom(data, offset)}
+	if len(data) < copyBelow {
+		found.Bytes = bytes.Clone(data)
+	} else {
+		found.Section = &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}
+	}
+	return found, nil
 }
 
 // readSize is how many bytes a read of maxBytes loads at most, unless its first batch is larger. A

@@ -42,6 +42,9 @@ func (s *Service) askForRange(f consumerFetch) {
 			f.Responder.Reply(f.form.AtEnd(resp, f.Body.(*wire.ClientFetchRequest).Offset), wire.Extra{})
 			return
 		}
+		if f.form == WithRecord {
+			result.Range = result.Range.WithRecord()
+		}
 		read := &rangeRead{
 			Request: f.Request, records: result.Range,
 			key: pieceKey{offset: f.read.Offset, end: result.HighWatermark, maxBytes: f.read.MaxBytes, form: f.form},

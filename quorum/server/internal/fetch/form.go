@@ -13,16 +13,20 @@ import (
 // are far more common than on a Kafka topic, and not every client can handle them. The rule is that a reader below the
 // topic's end always advances:
 //
-//   - From Fetch version 11 on, clients skip such batches. A response has at least one batch that ends after the reader's offset.
-//   - Some older clients deliver control records as data, crash on two empty batches in a row, or advance only by records. A
-//     response has only batches with records, and at least one record at or after the reader's offset, whatever its byte limit.
+//   - Some Kafka clients advance only by records, whatever their Fetch version. So each of them gets at least one record at or
+//     after its offset, whatever its byte limit. Only quorum/client, which must tell compaction from other gaps, gets every batch.
+//   - Some clients below Fetch version 11 deliver control records as data, or crash on two empty batches in a row. Their responses
+//     have only batches with records.
 //   - Rarely, no record is left before the end: after an election in opaque mode, or the restore of an empty topic. An older
 //     client then gets one empty batch that reaches the end, unless it may be kafka-go, for which the topic ends at its offset.
 type Form uint8
 
 const (
-	// AsStored is for Fetch version 11 and later, and for observers.
+	// AsStored is for quorum/client from Fetch version 11 on, and for observers.
 	AsStored Form = iota
+	// WithRecord is AsStored, but skips ahead to the next record if the response would have none. It is for all other clients of
+	// those versions.
+	WithRecord
 	// WithoutGaps replaces each control batch by an empty batch. It is for quorum/client below version 11, which takes a gap
 	// for compaction.
 	WithoutGaps
@@ -31,6 +35,9 @@ const (
 	// NeverEmpty is OnlyRecords without the final empty batch.
 	NeverEmpty
 )
+
+// keepsBytes reports whether the response is a range of a file, which can be sent without a copy.
+func (f Form) keepsBytes() bool { return f == AsStored || f == WithRecord }
 
 // AtEnd adapts a response without records to a Fetch from that offset.
 func (f Form) AtEnd(resp *wire.ClientFetchResponse, offset int64) *wire.ClientFetchResponse {
@@ -59,7 +66,7 @@ func (f Form) read(reader replica.Reader, records *replica.Range, end int64) ([]
 		records = records.Between(end-1, end)
 	}
 	raw, err := reader.Read(records, nil)
-	if f != AsStored {
+	if !f.keepsBytes() {
 		raw = record.HideControl(raw)
 	}
 	return raw, err

@@ -79,7 +79,7 @@ func (s *Service) find(r *rangeRead, size int) (found storage.Records, err error
 	if r.key.snapshot, err = r.records.Compacted(); err != nil {
 		return storage.Records{}, err
 	}
-	if size > schedule.MediumBytes && r.key.form == AsStored && r.Splits() {
+	if size > schedule.MediumBytes && r.key.form.keepsBytes() && r.Splits() {
 		return findStored(r.Request, r.records, size, r.key.snapshot)
 	}
 	read := func() (piece keyfilter.Piece, err error) {
