@@ -19,7 +19,8 @@ import (
 // prints each outcome, and "read" prints "record OFFSET" for new records. CLIENT_SETTINGS holds
 // NAME=VALUE pairs that replace the library's defaults. A reader stops polling while the file CLIENT_PAUSE
 // exists. CLIENT_RACK sets the rack of franz-go, kafkajs and aiokafka. CLIENT_ACQUAINTED makes franz-go
-// connect to every member.
+// connect to every member. "load LAST FROM..." reads from each offset FROM up to the record at LAST, and prints
+// "FROM OFFSET KEY SIZE" for each record, with the size -1 for a tombstone.
 func clients(t *testing.T) map[string]program {
 	t.Helper()
 	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}, "kafka-go": {goClients, "kafka-go"}}

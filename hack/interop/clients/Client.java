@@ -54,6 +54,8 @@ public class Client {
         }
         if (args[3].equals("read")) {
             read(p);
+        } else if (args[3].equals("load")) {
+            for (int i = 5; i < args.length; i++) load(p, Long.parseLong(args[i]), Long.parseLong(args[4]));
         } else if (args[3].equals("member")) {
             p.put("group.protocol", args[0]);
             p.put("group.id", args[4]);
@@ -71,6 +73,19 @@ public class Client {
             for (var r : consumer.poll(Duration.ofSeconds(1))) {
                 System.out.println("record " + r.offset());
                 while (pause.isFile()) Thread.sleep(100);
+            }
+        }
+    }
+
+    static void load(Properties p, long from, long last) {
+        var consumer = new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        var partition = new TopicPartition(topic, 0);
+        consumer.assign(List.of(partition));
+        consumer.seek(partition, from);
+        while (true) {
+            for (var r : consumer.poll(Duration.ofSeconds(1))) {
+                System.out.println(from + " " + r.offset() + " " + new String(r.key()) + " " + r.serializedValueSize());
+                if (r.offset() == last) return;
             }
         }
     }

@@ -80,6 +80,23 @@ async function read() {
   })
 }
 
+async function load(from, last) {
+  const consumer = kafka.consumer({ groupId: `loader-${process.pid}-${from}`, ...settings })
+  await consumer.connect()
+  await consumer.subscribe({ topic })
+  const lines = []
+  await new Promise((resolve, reject) => {
+    const eachMessage = async ({ message: { offset, key, value } }) => {
+      lines.push(`${from} ${offset} ${key} ${value?.length ?? -1}\n`)
+      if (offset === last) resolve()
+    }
+    consumer.run({ autoCommit: false, eachMessage }).catch(reject)
+    consumer.seek({ topic, partition: 0, offset: from })
+  })
+  await new Promise(resolve => process.stdout.write(lines.join(''), resolve))
+}
+
 if (scenario === 'member') member()
+else if (scenario === 'load') Promise.all(process.argv.slice(6).map(from => load(from, process.argv[5]))).then(() => process.exit(0))
 else if (scenario === 'read') read()
 else produce()

@@ -164,6 +164,46 @@ async def aiokafka_reader() -> None:
                 await asyncio.sleep(0.1)
 
 
+def loaded(start: int, offset: int, key: bytes, value: bytes | None) -> bool:
+    """Prints a record of the scenario "load", and returns whether it is the last."""
+    say(start, offset, key.decode(), -1 if value is None else len(value))
+    return offset == int(sys.argv[5])
+
+
+def librdkafka_load(start: int) -> None:
+    from confluent_kafka import Consumer, TopicPartition
+
+    c = Consumer({**rdkafka, "group.id": "unused", "enable.auto.commit": False})
+    c.assign([TopicPartition(topic, 0, start)])
+    while True:
+        if (m := c.poll(1)) is not None and not m.error() and loaded(start, m.offset(), m.key(), m.value()):
+            return
+
+
+def kafka_python_load(start: int) -> None:
+    from kafka import KafkaConsumer, TopicPartition
+
+    c = KafkaConsumer(**pure)
+    while not c.partitions_for_topic(topic):  # see kafka_python_reader
+        time.sleep(0.1)
+    c.assign([TopicPartition(topic, 0)])
+    c.seek(TopicPartition(topic, 0), start)
+    for m in c:
+        if loaded(start, m.offset, m.key, m.value):
+            return
+
+
+async def aiokafka_load(start: int) -> None:
+    from aiokafka import AIOKafkaConsumer, TopicPartition
+
+    async with AIOKafkaConsumer(**pure) as c:
+        c.assign([TopicPartition(topic, 0)])
+        c.seek(TopicPartition(topic, 0), start)
+        async for m in c:
+            if loaded(start, m.offset, m.key, m.value):
+                return
+
+
 def librdkafka_member():
     from confluent_kafka import Consumer
 
@@ -207,7 +247,12 @@ async def aiokafka_member():
 
 if scenario == "member":
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-if client == "aiokafka":
+if scenario == "load":
+    load = {"librdkafka": librdkafka_load, "kafka-python": kafka_python_load, "aiokafka": lambda start: asyncio.run(aiokafka_load(start))}[client]
+    for start in sys.argv[6:]:
+        load(int(start))
+    os._exit(0)
+elif client == "aiokafka":
     asyncio.run({"member": aiokafka_member, "read": aiokafka_reader}.get(scenario, aiokafka)())
 elif scenario == "read":
     {"librdkafka": librdkafka_reader, "kafka-python": kafka_python_reader}[client]()

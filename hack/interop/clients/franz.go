@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log"
 	"os"
 	"time"
@@ -54,6 +55,19 @@ func franzReader() {
 	}
 	for {
 		client.PollFetches(context.Background()).EachRecord(func(r *kgo.Record) { received(r.Offset) })
+	}
+}
+
+func franzRecords(from int64) iter.Seq[record] {
+	client := franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}))
+	return func(yield func(record) bool) {
+		for {
+			for r := range client.PollFetches(context.Background()).RecordsAll() {
+				if !yield(record{offset: r.Offset, key: r.Key, value: r.Value}) {
+					return
+				}
+			}
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log"
 	"os"
 	"strconv"
@@ -69,6 +70,19 @@ func kafkaGoReader() {
 		}
 		last = max(last, offset)
 	})
+}
+
+func kafkaGoRecords(from int64) iter.Seq[record] {
+	reader := kafka.NewReader(kafkaGoConfig(""))
+	must(0, reader.SetOffset(from))
+	return func(yield func(record) bool) {
+		for {
+			m := must(reader.FetchMessage(context.Background()))
+			if !yield(record{offset: m.Offset, key: m.Key, value: m.Value}) {
+				return
+			}
+		}
+	}
 }
 
 func kafkaGoMember(ctx context.Context, group string) (leave func()) {

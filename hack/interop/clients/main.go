@@ -7,10 +7,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"iter"
 	"log"
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,15 +28,22 @@ func main() {
 	producer := franzProducer
 	reader := franzReader
 	member := franzMember
+	records := franzRecords
 	switch os.Args[1] {
 	case "sarama":
 		producer = saramaProducer
 		reader = saramaReader
 		member = saramaMember
+		records = saramaRecords
 	case "kafka-go":
 		producer = kafkaGoProducer
 		reader = kafkaGoReader
 		member = kafkaGoMember
+		records = kafkaGoRecords
+	}
+	if scenario == "load" {
+		load(records, os.Args[5], os.Args[6:])
+		return
 	}
 	if scenario == "read" {
 		reader()
@@ -90,6 +99,26 @@ func produce(appendOne func(value []byte) error) {
 	}
 	slices.Sort(outcomes)
 	fmt.Println(strings.Join(slices.Compact(outcomes), " "))
+}
+
+type record struct {
+	offset     int64
+	key, value []byte
+}
+
+func load(records func(from int64) iter.Seq[record], last string, starts []string) {
+	for _, from := range starts {
+		for r := range records(must(strconv.ParseInt(from, 10, 64))) {
+			size := len(r.value)
+			if r.value == nil {
+				size = -1
+			}
+			fmt.Println(from, r.offset, string(r.key), size)
+			if fmt.Sprint(r.offset) == last {
+				break
+			}
+		}
+	}
 }
 
 // received prints a record's offset. While the file CLIENT_PAUSE exists, it then blocks like a slow application.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log"
 	"time"
 
@@ -60,6 +61,17 @@ func saramaReader() {
 	consumer := must(sarama.NewConsumer(servers, saramaConfig()))
 	for m := range must(consumer.ConsumePartition(topic, 0, sarama.OffsetNewest)).Messages() {
 		received(m.Offset)
+	}
+}
+
+func saramaRecords(from int64) iter.Seq[record] {
+	consumer := must(sarama.NewConsumer(servers, saramaConfig()))
+	return func(yield func(record) bool) {
+		for m := range must(consumer.ConsumePartition(topic, 0, from)).Messages() {
+			if !yield(record{offset: m.Offset, key: m.Key, value: m.Value}) {
+				return
+			}
+		}
 	}
 }
 
