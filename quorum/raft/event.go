@@ -68,8 +68,8 @@ const (
 	Misdirected               // another member, or none, is at the address; the driver closes the connection
 )
 
-// ConnectionLost reports that a connection to a peer was closed, and whether the attempt to reconnect
-// was refused. It is used only for fast failover; everything else follows from Outcome.
+// ConnectionLost reports that a connection to a peer was closed. Refused means that the attempt to reconnect was refused, or that the
+// driver has other evidence that the peer is gone. It is used only for fast failover; everything else follows from Outcome.
 type ConnectionLost struct {
 	Peer    NodeID
 	Refused bool

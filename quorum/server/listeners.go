@@ -63,6 +63,12 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 	return servers
 }
 
+// hasInbound reports whether a member has a connection open to the CONTROLLER listener, which serveKafka serves first.
+func (s *server) hasInbound(id raft.NodeID) bool {
+	servers := s.servers.Load()
+	return servers != nil && len(*servers) > 0 && (*servers)[0].HasConnectionFrom(id)
+}
+
 // refusalReporter counts connections that were closed because of a limit. It logs at most one per
 // minute, since there may be thousands per second.
 func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {

@@ -172,6 +172,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		Codec:          p.codecs.controller,
 		Dial:           p.Dial,
 		Secure:         p.access.SecureMember,
+		HasInbound:     p.hasInbound,
 		RequestTimeout: p.cfg.RequestTimeout,
 		OnReply:        func(r transport.Reply) { _ = p.Post(func(l *Loop) { l.Replied(r) }) },
 		OnProgress:     func(r raft.Receiving) { _ = p.Post(func(l *Loop) { l.Receiving(r) }) },

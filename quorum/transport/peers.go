@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -33,8 +32,8 @@ type Reply struct {
 const maxQueued = 64
 
 // Peers sends the Raft core's requests to other members. It keeps one connection per destination,
-// opened on demand. If the peer closes it, Peers reconnects once. Whether that attempt is refused
-// distinguishes a dead process from a broken connection, which fast failover needs to know.
+// opened on demand. If the peer closes it, Peers reconnects to tell a dead process from a broken
+// connection, which fast failover needs to know (reconnect.go).
 //
 // A connection carries one request at a time (rule 6 in the documentation of package raft). The core
 // sends a second request to a destination only after abandoning the first. Peers then reports the
@@ -47,6 +46,8 @@ type Peers struct {
 	// raft.None if the connection stays plaintext. If to.ID is negative, the destination is a bootstrap
 	// address and any member is accepted. If Secure is nil, all connections are plaintext.
 	Secure func(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error)
+	// HasInbound reports whether a member has a connection open to this one. It may be nil, which means that none has.
+	HasInbound func(raft.NodeID) bool
 	// RequestTimeout limits dialing (including the handshakes) and each request. A large response
 	// extends it while it arrives (see Extend). A timeout closes the connection.
 	RequestTimeout time.Duration
@@ -301,38 +302,6 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 		return w.reconnect(ctx, c)
 	}
 	return c
-}
-
-// reconnect dials once after the peer has closed a connection, and reports the result to OnLost. It
-// does not redial if the lost connection never carried a request: that was already a reconnect, and a
-// peer that accepts and then closes connections would cause an endless loop.
-func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
-	if checked := w.owner.takeSpare(w.to); checked != nil {
-		// Discard the spare connection. It is probably dead too, and only a new dial shows whether the
-		// peer's process is alive.
-		checked.abandon()
-	}
-	if !lost.used() {
-		w.reportLost(false)
-		return nil
-	}
-	c, err := w.connect(ctx)
-	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
-		// The kernel closes the sockets of a killed process one at a time, so its listener may still have
-		// accepted this connection. Dial once more, to see whether the connection is refused now.
-		c, err = w.connect(ctx)
-	}
-	w.reportLost(errors.Is(err, syscall.ECONNREFUSED))
-	return c
-}
-
-func (w *peer) reportLost(refused bool) {
-	if w.to.ID < 0 || w.owner.OnLost == nil || isClosed(w.gone) {
-		return
-	}
-	w.report.Lock()
-	defer w.report.Unlock()
-	w.owner.OnLost(raft.ConnectionLost{Peer: w.to.ID, Refused: refused})
 }
 
 func (w *peer) fail(requests []outbound, why raft.Failure) {

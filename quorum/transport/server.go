@@ -573,3 +573,15 @@ func (s *Server) Connections() int {
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
+
+// HasConnectionFrom reports whether a member has introduced itself on a connection that is still open.
+func (s *Server) HasConnectionFrom(id raft.NodeID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if from := c.From.Load(); from != nil && from.Key.ID == id {
+			return true
+		}
+	}
+	return false
+}
