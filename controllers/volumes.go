@@ -114,7 +114,8 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, ju
 		notReady := slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
 			return c.Type == corev1.NodeReady && c.Status != corev1.ConditionTrue
 		})
-		pinned := plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady}
+		outOfService := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService })
+		pinned := plan.PinnedNode{Name: node.Name, Cordoned: node.Spec.Unschedulable, NotReady: notReady, OutOfService: outOfService}
 		judge(node, &pinned)
 		return pinned
 	}

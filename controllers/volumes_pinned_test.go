@@ -31,11 +31,14 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 		return v
 	}
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelHostname: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}}
-	r := &MetadataQuorumReconciler{APIReader: readerOf(node,
+	off := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2", Labels: map[string]string{corev1.LabelHostname: "off"}}}
+	off.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}}
+	r := &MetadataQuorumReconciler{APIReader: readerOf(node, off, volume(corev1.LabelHostname, "off"),
 		volume(corev1.LabelHostname, "drained"), volume(corev1.LabelHostname, "deleted"), volume(corev1.LabelTopologyZone, "empty-zone"))}
 	for name, want := range map[string]plan.PinnedNode{
 		"drained":    {Name: "n1", Cordoned: true},
 		"deleted":    {Name: "deleted", Gone: true},
+		"off":        {Name: "n2", OutOfService: true},
 		"empty-zone": {},
 		"unreadable": {},
 	} {

@@ -104,6 +104,9 @@ func recheckMember(o Observation, stall Finding) Finding {
 	case checkClaim:
 		return gateClaim(o, m)
 	case checkNode:
+		if m.stranded() && m.claim.PinnedTo.OutOfService { // its advice depends on the leader
+			return settled(o, m)
+		}
 		return Finding{Unknown: m.mustMove()} // only a leader can tell whether the member could move
 	case checkJoiner:
 		return Finding{Unknown: true} // nor can it join without one

@@ -51,7 +51,7 @@ func (o Observation) memberFailure(p *Pod, earlier string) string {
 	switch {
 	case p == nil, p.Terminating:
 		return earlier
-	case p.Ready, p.Silent:
+	case p.Ready, p.Silent, o.outOfService(p):
 		return ""
 	}
 	reason, why := o.notReadyCause(p)

@@ -73,6 +73,8 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 		return "", ""
 	case p.Silent:
 		return v1alpha1.ReasonNodeNotReady, silentNode(p.Node)
+	case o.outOfService(p):
+		return v1alpha1.ReasonNodeNotReady, o.outOfServiceAdvice(o.claim(p.Claim))
 	}
 	if reason, text := o.fault(p); reason != "" {
 		return reason, text
@@ -140,7 +142,7 @@ func unhealthyVoter(o Observation, except int32) Finding {
 			continue
 		}
 		if reason, why := o.notReadyCause(m.pod); why != "" {
-			stalled := !slices.Contains(slowProblems, m.pod.Problem) || o.unready(m.pod) > o.Want.MemberTimeout
+			stalled := !slices.Contains(slowProblems, m.pod.Problem) || o.outOfService(m.pod) || o.unready(m.pod) > o.Want.MemberTimeout
 			return Finding{
 				Subject: checkMember.about(m.id), Reason: reason, Stalled: stalled, NormalAtStart: !stalled,
 				Message: fmt.Sprintf("Pod %s is not ready: %s", m.pod.Name, why),
@@ -207,7 +209,7 @@ func NoMajority(o Observation) Finding {
 	var faults []string
 	for _, m := range vs {
 		why, text := o.fault(m.pod)
-		if m.pod != nil && m.pod.Silent {
+		if (m.pod != nil && m.pod.Silent) || o.outOfService(m.pod) {
 			why, text = o.notReadyCause(m.pod)
 		}
 		switch {

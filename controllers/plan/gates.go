@@ -225,7 +225,7 @@ func settled(o Observation, m member) Finding {
 			Subject: subject, Reason: reason, Stalled: true,
 			Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name, parenthesis(why), rejectedRetry),
 		}
-	case !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
+	case o.outOfService(p), !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
 		return Finding{
 			Subject: subject, Reason: reason, Stalled: true,
 			Message: fmt.Sprintf("Pod %s is not ready: %s%s%s", p.Name, why, o.foreignMemberAdvice(m), o.corruptObserverAdvice(m)),

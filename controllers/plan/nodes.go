@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
@@ -22,7 +24,7 @@ func (m member) mustMove() bool {
 		return false
 	}
 	node := m.claim.PinnedTo
-	return node.Cordoned || node.Excluded || !node.TaintPasses
+	return node.Cordoned || node.Excluded || node.OutOfService || !node.TaintPasses
 }
 
 // mayBeExcluded reports whether only one node can mount the member's disk, and the wanted revision does not allow that
@@ -97,6 +99,9 @@ func nodeRecovers(o Observation) (Step, bool) {
 }
 
 func (n PinnedNode) recoveryText() string {
+	if n.NotReady {
+		return fmt.Sprintf("only node %s can mount its disk, and %s", n.Name, silentNode(n.Name))
+	}
 	return fmt.Sprintf("its disk is on node %s, which has the taint %s. Kubernetes removes that taint when the node has recovered", n.Name, n.Taint)
 }
 
@@ -106,6 +111,9 @@ func unplacedMember(o Observation, planned Step) Finding {
 	m, found := awaitedMember(o, planned)
 	if !found || !m.pod.unplaced() {
 		return Finding{}
+	}
+	if o.outOfService(m.pod) {
+		return settled(o, m)
 	}
 	stalled := planned.Stalled || settled(o, m).Stalled
 	if advice := o.lostNodeAdvice(m); advice != "" {
@@ -183,6 +191,9 @@ func (o Observation) fewOtherDisks(m member) bool {
 // strandedAdvice says why a member is stranded, and names both ways out.
 func (o Observation) strandedAdvice(m member) (reason, advice string) {
 	node := m.claim.PinnedTo
+	if node.OutOfService {
+		return v1alpha1.ReasonNodeNotReady, o.outOfServiceAdvice(m.claim)
+	}
 	reason, why, keep := v1alpha1.ReasonNodeCordoned, "is cordoned", "run "+shellquote.Command("kubectl uncordon %s", node.Name)
 	switch {
 	case node.Excluded:
@@ -201,6 +212,45 @@ func (o Observation) strandedAdvice(m member) (reason, advice string) {
 	}
 	return reason, fmt.Sprintf("its disk is on node %s, which %s. Either %s, or replace PVC %s to move the member to another node. %s",
 		node.Name, why, keep, m.claim.Name, replace)
+}
+
+// outOfService reports whether a Pod cannot be scheduled because the only node that can mount its volume is out of service.
+func (o Observation) outOfService(p *Pod) bool {
+	if p == nil || !p.unplaced() {
+		return false
+	}
+	c := o.claim(p.Claim)
+	return c != nil && !c.Deleting && c.PinnedTo.OutOfService
+}
+
+// outOfServiceAdvice says how to go on with a PVC whose node is out of service. It names the PVC for deletion only if the
+// quorum can do without it. Otherwise it names the Node, whose deletion erases nothing, and leads to a replacement or a recovery.
+func (o Observation) outOfServiceAdvice(c *Claim) string {
+	node := c.PinnedTo.Name
+	where := fmt.Sprintf("its disk is on node %s, which is out of service", node)
+	undo := "If the node comes back, run " + shellquote.Command("kubectl taint node %s %s", node, corev1.TaintNodeOutOfService+"-")
+	others := slices.DeleteFunc(voterSet(o), func(m member) bool { return m.id == c.NodeID || !o.hasReachableDisk(m) })
+	var why string
+	switch {
+	case !LeaderConfirmed(o):
+		why = "no leader is confirmed"
+	case len(others) < majority(o):
+		why = "too few other voters have their disks"
+	default:
+		return fmt.Sprintf("%s. %s. If it will not, replace PVC %s. %s", where, undo, c.Name, o.howToReplace(c))
+	}
+	return fmt.Sprintf("%s. Keep PVC %s, because %s. %s. If it will not, run %s", where, c.Name, why, undo,
+		shellquote.Command("kubectl delete node %s", node))
+}
+
+// hasReachableDisk is like hasDisk, but does not count a disk that is lost, or whose node is down or deleted.
+func (o Observation) hasReachableDisk(m member) bool {
+	if !o.hasDisk(m) || m.claim.VolumeLost {
+		return false
+	}
+	node := m.claim.PinnedTo
+	silent := m.pod != nil && o.unreachable(m.pod)
+	return !silent && !node.Gone && !node.NotReady && !node.OutOfService
 }
 
 // Node is a node on which a voter's Pod of the wanted revision can be scheduled.

@@ -289,3 +289,42 @@ func TestSpreadAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForANodeThatIsOutOfService(t *testing.T) {
+	off := func(ids ...int32) change {
+		return func(o *Observation) {
+			unscheduled(ids...)(o)
+			claims(func(c *Claim) {
+				c.PinnedTo = PinnedNode{Name: "n1", NotReady: true, OutOfService: true, Cordoned: true, Taint: "batch:NoSchedule"}
+			}, ids...)(o)
+		}
+	}
+	earlier := Next(quiet(off(2))).finding()
+	for name, c := range map[string]struct {
+		o        Observation
+		replaces string // the PVC to delete, or ""
+	}{
+		"a voter":                             {o: quiet(off(2)), replaces: "c2"},
+		"an observer":                         {o: quiet(off(1000)), replaces: "c1000"},
+		"during an update":                    {o: quiet(upgrade(2, 1000, 1001), off(2)), replaces: "c2"},
+		"two of five voters":                  {o: build(5, 0, off(2, 3)), replaces: "c2"},
+		"during an election":                  {o: quiet(off(2), noLeader)},
+		"a majority":                          {o: quiet(off(0, 2), noLeader)},
+		"another PVC is being deleted":        {o: quiet(off(2), deletingClaim(0))},
+		"the other disks are partly off, too": {o: build(5, 0, off(2, 3), deletingClaim(0))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := Conclude(c.o, Next(c.o), Outcome{Earlier: earlier})
+			if f.Reason != v1alpha1.ReasonNodeNotReady || !f.Stalled || strings.Contains(f.Message, "tolerat") {
+				t.Errorf("got %s (stalled: %t): %s", f.Reason, f.Stalled, f.Message)
+			}
+			named := ""
+			if command := deleteCommand.FindStringSubmatch(f.Message); command != nil {
+				named = command[1]
+			}
+			if named != c.replaces || (named == "") != strings.Contains(f.Message, "kubectl delete node n1") {
+				t.Errorf("the message names PVC %q for deletion, want %q, or else the Node: %s", named, c.replaces, f.Message)
+			}
+		})
+	}
+}

@@ -218,6 +218,8 @@ type PinnedNode struct {
 	Gone     bool // the Node object no longer exists
 	Cordoned bool
 	NotReady bool // its condition Ready is False or Unknown
+	// OutOfService is true if it has the taint node.kubernetes.io/out-of-service, with which a user declares that the machine is off.
+	OutOfService bool
 	// Taint is a NoSchedule taint of the node that the member's new Pod would not tolerate, as key:effect, or "".
 	Taint string
 	// TaintPasses is true if Kubernetes has set that taint for a problem of the node, and removes it by itself.
@@ -227,7 +229,7 @@ type PinnedNode struct {
 }
 
 // closed reports whether the node takes no new Pod of the member at present, whatever its revision.
-func (n PinnedNode) closed() bool { return n.Cordoned || n.Taint != "" }
+func (n PinnedNode) closed() bool { return n.Cordoned || n.OutOfService || n.Taint != "" }
 
 // ParkReason is why a PVC is parked, that is, retained but no longer used.
 type ParkReason string

@@ -157,7 +157,7 @@ func firstBrokenVoter(o Observation) Finding {
 		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && revisionStored(o) && !m.mayBeExcluded()) {
 			continue
 		}
-		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {
+		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.outOfService(m.pod) || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {
 			return Finding{Subject: checkMember.about(m.id), Reason: reason, Message: fmt.Sprintf("Pod %s (%s)", m.pod.Name, text)}
 		}
 	}
