@@ -321,6 +321,9 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 			continue
 		}
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
+		if at := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == c.Name }); at >= 0 {
+			c.Resize.UnansweredSince = timeOf(s.mq.Status.Members[at].ExpansionPendingSince)
+		}
 		s.obs.Claims = append(s.obs.Claims, c)
 	}
 	slices.SortFunc(s.obs.Claims, func(a, b plan.Claim) int {

@@ -319,6 +319,10 @@ type MemberStatus struct {
 	// Claim is the member's PVC.
 	// +optional
 	Claim string `json:"claim,omitempty"`
+	// ExpansionPendingSince is when the operator first saw that no storage driver has begun the expansion of
+	// that PVC. After rollout.memberTimeout, the quorum is Stalled.
+	// +optional
+	ExpansionPendingSince *metav1.Time `json:"expansionPendingSince,omitempty"`
 	// Node is the Kubernetes node that runs the Pod.
 	// +optional
 	Node string `json:"node,omitempty"`

@@ -68,6 +68,10 @@ func dataLimit(o Observation) (Step, bool) {
 	if o.View.DataLimit == 0 {
 		return Step{}, false
 	}
+	var claim string
+	if leader := o.pod(o.View.Leader); leader != nil {
+		claim = leader.Claim
+	}
 	return stall(v1alpha1.ReasonDataLimitReached, "the data has reached its limit of %d MiB, so the leader accepts only tombstones; "+
-		"delete keys, or raise storage.size", o.View.DataLimit>>20)
+		"delete keys, or %s", o.View.DataLimit>>20, o.spaceAdvice(claim))
 }

@@ -51,6 +51,7 @@
 //	notRestored             spec.restore names a point that the existing data is not from
 //	securityPending         certificates, users or the security mode have not reached all members
 //	nodeRecovers            the rollout has skipped a member whose node has a problem, such as disk pressure
+//	unansweredExpansion     no storage driver has begun to expand a volume
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
 // open. A closed gate's message becomes the condition's message. The one exception is handBack, which needs only a

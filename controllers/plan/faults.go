@@ -76,7 +76,9 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	case o.outOfService(p):
 		return v1alpha1.ReasonNodeNotReady, o.outOfServiceAdvice(o.claim(p.Claim))
 	}
-	if reason, text := o.fault(p); reason != "" {
+	if reason, text := o.fault(p); text == belowReserve {
+		return reason, text + "; " + o.spaceAdvice(p.Claim)
+	} else if reason != "" {
 		return reason, text
 	}
 	if p.ErrorCode != "" && !p.Running {

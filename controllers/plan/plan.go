@@ -67,6 +67,7 @@ var runningRules = []rule{
 	{check: "RestorePoint", apply: notRestored, needsLeader: true},
 	{check: "Security", apply: securityPending},
 	{check: "TaintedNodes", apply: nodeRecovers},
+	{check: "UnansweredExpansion", apply: unansweredExpansion},
 }
 
 func (o Observation) rules() []rule {
