@@ -81,6 +81,9 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	} else if reason != "" {
 		return reason, text
 	}
+	if m := (member{id: p.NodeID, pod: p, claim: o.claim(p.Claim)}); p.unplaced() && m.stranded() && !LeaderConfirmed(o) {
+		return v1alpha1.ReasonMemberNotReady, o.strandedWithoutLeader(m)
+	}
 	if p.ErrorCode != "" && !p.Running {
 		return v1alpha1.ReasonMemberNotReady, p.ErrorCode
 	}

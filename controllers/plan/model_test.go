@@ -204,6 +204,9 @@ func (m *model) view() *View {
 	for _, id := range slices.Sorted(maps.Keys(m.pods)) {
 		if pod := m.pods[id]; m.leader >= 0 && pod.Running && !m.isVoter(id) {
 			v.Observers = append(v.Observers, m.progress(pod, m.claims[pod.Claim].dir))
+			if m.claims[pod.Claim].full {
+				v.BelowReserve = append(v.BelowReserve, id)
+			}
 		}
 	}
 	return v

@@ -100,7 +100,7 @@ func nodeRecovers(o Observation) (Step, bool) {
 
 func (n PinnedNode) recoveryText() string {
 	if n.NotReady {
-		return fmt.Sprintf("only node %s can mount its disk, and %s", n.Name, silentNode(n.Name))
+		return "its disk is local, and " + silentNode(n.Name)
 	}
 	return fmt.Sprintf("its disk is on node %s, which has the taint %s. Kubernetes removes that taint when the node has recovered", n.Name, n.Taint)
 }
@@ -202,9 +202,12 @@ func (o Observation) strandedAdvice(m member) (reason, advice string) {
 		why = "has the taint " + node.Taint
 		keep = "tolerate it in the podTemplate or run " + shellquote.Command("kubectl taint node %s %s", node.Name, node.Taint+"-")
 	}
-	if m.pod.unplaced() && o.fewOtherDisks(m) {
-		return reason, fmt.Sprintf("its disk is on node %s, which %s. Keep PVC %s, because too few other voters have their disks. Instead, %s",
-			node.Name, why, m.claim.Name, keep)
+	const keepClaim = "its disk is on node %s, which %s. Keep PVC %s, because %s. Instead, %s"
+	switch {
+	case !LeaderConfirmed(o):
+		return reason, fmt.Sprintf(keepClaim, node.Name, why, m.claim.Name, "no leader is confirmed", keep)
+	case m.pod.unplaced() && o.fewOtherDisks(m):
+		return reason, fmt.Sprintf(keepClaim, node.Name, why, m.claim.Name, "too few other voters have their disks", keep)
 	}
 	replace := o.howToReplace(m.claim)
 	if m.observer && m.pod.Node != "" { // a scheduled Pod keeps its PVC from being deleted
@@ -212,6 +215,15 @@ func (o Observation) strandedAdvice(m member) (reason, advice string) {
 	}
 	return reason, fmt.Sprintf("its disk is on node %s, which %s. Either %s, or replace PVC %s to move the member to another node. %s",
 		node.Name, why, keep, m.claim.Name, replace)
+}
+
+// strandedWithoutLeader says why a stranded member's Pod cannot be scheduled. With a leader, unplacedMember does that.
+func (o Observation) strandedWithoutLeader(m member) string {
+	if !m.mustMove() {
+		return m.claim.PinnedTo.recoveryText()
+	}
+	_, advice := o.strandedAdvice(m)
+	return advice
 }
 
 // outOfService reports whether a Pod cannot be scheduled because the only node that can mount its volume is out of service.

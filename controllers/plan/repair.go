@@ -153,12 +153,17 @@ func noQuorum(o Observation) (Step, bool) {
 // firstBrokenVoter names the first voter that has been unable to run or store records for a while, and
 // the cause. It skips voters that are about to be replaced.
 func firstBrokenVoter(o Observation) Finding {
-	for _, m := range voterSet(o) {
-		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && revisionStored(o) && !m.mayBeExcluded()) {
+	// A voter whose Node is deleted goes last, because a user can do nothing more for it.
+	nodeGone := func(m member) bool { return m.claim != nil && m.claim.PinnedTo.Gone }
+	for _, m := range append(slices.DeleteFunc(voterSet(o), nodeGone), voterSet(o)...) {
+		if !m.pod.existsNotTerminating() {
+			continue
+		}
+		if replaceable := revisionStored(o) && !m.mayBeExcluded() && !m.pod.Silent; replaceable && o.outdated(m.pod) {
 			continue
 		}
 		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.outOfService(m.pod) || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {
-			return Finding{Subject: checkMember.about(m.id), Reason: reason, Message: fmt.Sprintf("Pod %s (%s)", m.pod.Name, text)}
+			return Finding{Subject: checkMember.about(m.id), Reason: reason, Message: fmt.Sprintf("Pod %s (%s)%s", m.pod.Name, text, o.foreignMemberAdvice(m))}
 		}
 	}
 	return Finding{}
