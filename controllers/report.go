@@ -404,6 +404,8 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, timeOf(r.LastLeaderChange)
 	m.HandoffFailures = r.HandoffFailures
 	m.HibernatedRevision = r.HibernatedRevision
+	m.TriedRevisions = r.TriedRevisions
+	m.Leaderless = plan.Leaderless{Since: timeOf(r.LeaderlessSince), Restarted: r.RestartedWithoutLeader}
 	m.StableRevision, m.PreviousRevision = r.StableRevision, r.PreviousRevision
 	m.TrialStarted, m.HeldVoter = r.TrialStarted, r.HeldVoter
 	m.EvictedEpoch = r.EvictedEpoch
@@ -446,6 +448,9 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
 	next.LastLeaderChange = timePointer(m.LastLeaderChange)
 	next.HibernatedRevision = m.HibernatedRevision
+	next.TriedRevisions = m.TriedRevisions
+	leaderless := m.Leaderless.After(o, s.results)
+	next.LeaderlessSince, next.RestartedWithoutLeader = timePointer(leaderless.Since), leaderless.Restarted
 	next.StableRevision, next.PreviousRevision = m.StableRevision, m.PreviousRevision
 	next.TrialStarted, next.HeldVoter = m.TrialStarted, m.HeldVoter
 	next.EvictedEpoch = m.EvictedEpoch

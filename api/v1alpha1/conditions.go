@@ -87,7 +87,7 @@ const (
 const (
 	// ReasonSafe: all safety checks pass (SafeToRestart=True).
 	ReasonSafe = "Safe"
-	// ReasonNoLeader: no voter responds, or none of them knows a leader.
+	// ReasonNoLeader: no voter responds, or none of them knows a leader. After rollout.memberTimeout, it stalls the quorum.
 	ReasonNoLeader = "NoLeader"
 	// ReasonLeaderUnreachable: voters follow a leader that does not respond to the operator.
 	ReasonLeaderUnreachable = "LeaderUnreachable"

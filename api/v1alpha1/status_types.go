@@ -408,6 +408,18 @@ type RolloutStatus struct {
 	// HandBackSucceeded is true if that handoff has succeeded. The operator then repeats it if necessary.
 	// +optional
 	HandBackSucceeded bool `json:"handBackSucceeded,omitempty"`
+	// TriedRevisions are the stored revisions that a member has had while there was a leader. Without a leader, the
+	// operator restarts no voter for one of them, except in a revert.
+	// +optional
+	// +listType=atomic
+	TriedRevisions []string `json:"triedRevisions,omitempty"`
+	// LeaderlessSince is the time since which the operator has seen neither a confirmed leader nor a ready voter.
+	// +optional
+	LeaderlessSince *metav1.Time `json:"leaderlessSince,omitempty"`
+	// RestartedWithoutLeader are the node IDs of the voters that the operator has restarted for the target revision since then.
+	// +optional
+	// +listType=atomic
+	RestartedWithoutLeader []int32 `json:"restartedWithoutLeader,omitempty"`
 	// HibernatedRevision is the revision that ran before a hibernation. All members but one resume with it.
 	// +optional
 	HibernatedRevision string `json:"hibernatedRevision,omitempty"`

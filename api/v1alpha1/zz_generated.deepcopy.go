@@ -1224,6 +1224,20 @@ func (in *RolloutStatus) DeepCopyInto(out *RolloutStatus) {
 		*out = new(int32)
 		**out = **in
 	}
+	if in.TriedRevisions != nil {
+		in, out := &in.TriedRevisions, &out.TriedRevisions
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
+	if in.LeaderlessSince != nil {
+		in, out := &in.LeaderlessSince, &out.LeaderlessSince
+		*out = (*in).DeepCopy()
+	}
+	if in.RestartedWithoutLeader != nil {
+		in, out := &in.RestartedWithoutLeader, &out.RestartedWithoutLeader
+		*out = make([]int32, len(*in))
+		copy(*out, *in)
+	}
 	if in.LastHandoff != nil {
 		in, out := &in.LastHandoff, &out.LastHandoff
 		*out = new(HandoffStatus)

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
@@ -34,7 +33,7 @@ func Unobservable(o Observation) Finding {
 	}
 	var silent []string
 	for _, m := range voterSet(o) {
-		if m.pod.mayServe() && !slices.ContainsFunc(o.Survivors, func(s Survivor) bool { return s.NodeID == m.id }) {
+		if m.pod.mayServe() && !o.responds(m) {
 			silent = append(silent, m.pod.Name)
 		}
 	}

@@ -12,13 +12,14 @@ import (
 // Check names a check. The names are stored in status.stall. Each rule is a check too, with the name in its table.
 type Check string
 
-// The checks that are not rules, and the rule that other code refers to.
+// The checks that are not rules, and the rules that other code refers to.
 const (
 	CheckRequest Check = "Request" // a request was rejected, or keeps failing
 
-	checkTemplate  Check = "Template"
-	checkNames     Check = "Names"        // see nameConflict
-	checkKeptClaim Check = "PendingClaim" // see keptClaim
+	checkTemplate   Check = "Template"
+	checkLeaderless Check = "Leaderless"
+	checkNames      Check = "Names"        // see nameConflict
+	checkKeptClaim  Check = "PendingClaim" // see keptClaim
 
 	checkMember      Check = "Member"      // the member's Pod, or the Pod that prepares its PVC, has failed
 	checkJoiner      Check = "Joiner"      // the member cannot become a voter

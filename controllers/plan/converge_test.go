@@ -19,6 +19,7 @@ func (m *model) reconcile(works int) Step {
 	s := m.plan(o)
 	m.checkAdvice(s.Message)
 	m.checkUpdate(o, s)
+	m.checkLeaderless(s)
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)
@@ -50,6 +51,7 @@ func (m *model) reconcile(works int) Step {
 			results.Record(a, Succeeded)
 		}
 	}
+	m.memory.Leaderless = m.memory.Leaderless.After(o, results)
 	m.tick()
 	return s
 }

@@ -30,6 +30,7 @@
 //	bootstrap               create the identity record and PVCs, format, seal; or adopt existing PVCs
 //	recoverQuorum           a majority of disks is lost and a user has accepted a verdict
 //	replaceDiskFullVoter    a majority of disks is full: restart outdated followers with full disks
+//	restartWithoutLeader    the voters have run without a leader for a minute: apply a corrected spec
 //	noQuorum                no majority confirms a leader: leave running Pods and lost disks alone
 //	finishChange            make an even number of voters odd before any restart
 //	repair                  give a voter that lost its disk a new disk and directory ID
@@ -54,8 +55,8 @@
 //	unansweredExpansion     no storage driver has begun to expand a volume
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
-// open. A closed gate's message becomes the condition's message. The one exception is handBack, which needs only a
-// confirmed leader.
+// open. A closed gate's message becomes the condition's message. The exceptions are handBack, which needs only a
+// confirmed leader, and the two rules that restart voters while nothing can be committed.
 //
 // # Findings
 //
@@ -74,7 +75,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, members.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, gates.go, handoff.go, trial.go, revert.go, memory.go, repair.go,
+// rollout.go, gates.go, handoff.go, trial.go, revert.go, memory.go, repair.go, leaderless.go,
 // observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

@@ -21,11 +21,14 @@ type simulation struct {
 	disks     map[string]string  // directory IDs, by PVC
 	lastClaim map[int32]string   // the PVC of each node ID's most recently deleted Pod
 	serial    int
+	// separated is true if the voters run without a leader. No Pod then becomes ready until a majority has been replaced.
+	separated bool
 }
 
 // newSimulation copies everything that the simulation changes.
 func newSimulation(o Observation) *simulation {
 	c := &simulation{o: o, broken: map[types.UID]bool{}, disks: map[string]string{}, lastClaim: map[int32]string{}}
+	c.separated = knownLeaderless(o)
 	for i := range o.Pods {
 		p := &o.Pods[i]
 		c.broken[p.UID] = staysBroken(o, p)
@@ -59,6 +62,9 @@ func staysBroken(o Observation, p *Pod) bool {
 		return settled(o, member{id: p.NodeID, pod: p}).Stalled
 	}
 	isVoter := p.NodeID < v1alpha1.FirstObserverID
+	if knownLeaderless(o) { // a spec that most voters do not run yet is assumed to be the correction
+		return isVoter && (o.outdated(p) || len(updatedVoters(o)) >= majority(o))
+	}
 	return isVoter && o.View == nil && p.Running && o.uptime(p) > problemGrace // it should have responded
 }
 
@@ -296,6 +302,10 @@ func (c *simulation) healthy(p Pod) bool { return !c.broken[p.UID] && p.Ready }
 func (c *simulation) runPods() {
 	o := &c.o
 	o.Pods = slices.DeleteFunc(o.Pods, func(p Pod) bool { return c.stopping(p) && o.Now.Sub(p.TerminatingSince) >= podDelay })
+	if c.separated {
+		able := slices.DeleteFunc(voterSet(*o), func(m member) bool { return !m.pod.keepsRunning() || c.broken[m.pod.UID] })
+		c.separated = len(able) < majority(*o)
+	}
 	for i := range o.Pods {
 		p := &o.Pods[i]
 		switch {
@@ -305,7 +315,7 @@ func (c *simulation) runPods() {
 		case !p.Running && o.Now.Sub(p.Created) >= podDelay:
 			p.Phase, p.Running, p.Ready, p.Started = corev1.PodRunning, true, false, o.Now
 			p.Node = cmp.Or(p.Node, string(p.UID))
-		case p.Running && !p.Ready:
+		case p.Running && !p.Ready && !c.separated:
 			p.Ready, p.ReadySince = true, o.Now
 		}
 	}

@@ -284,14 +284,16 @@ func gateClaim(_ Observation, m member) Finding {
 }
 
 // gateQuorum requires that the other caught-up voters form a majority without m, plus one spare if
-// there are five or more voters. A single voter is exempt.
+// there are five or more voters. A single voter is exempt. An outdated voter that has long been behind needs no
+// spare: that majority commits without it, and it may need the new revision to catch up.
 func gateQuorum(o Observation, m member) Finding {
 	size := len(voterSet(o))
 	if size <= 1 {
 		return Finding{}
 	}
 	need := size/2 + 1
-	if size >= 5 {
+	dispensable := m.pod != nil && o.outdated(m.pod) && o.longBehind(m)
+	if size >= 5 && !dispensable {
 		need++
 	}
 	good := 0

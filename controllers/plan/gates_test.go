@@ -96,7 +96,7 @@ func TestSafeToRestart(t *testing.T) {
 // causes no status writes.
 func TestRememberCountsChangesOfOneRoll(t *testing.T) {
 	o := quiet(stable(newRevision))
-	o.Memory.Leader = new(o.View.Leader)
+	o.Memory.Leader, o.Memory.TriedRevisions = new(o.View.Leader), []string{newRevision}
 	if diff := cmp.Diff(o.Memory, Remember(o)); diff != "" {
 		t.Errorf("a quiet pass changes the memory:\n%s", diff)
 	}

@@ -191,13 +191,16 @@ func (o Observation) restartDue() time.Time {
 	return o.Want.RestartedAt
 }
 
-// outdated reports whether a Pod was created from another revision, or before a requested restart. The
-// Pod's annotation is checked as well as its creation time, because restartedAt may come from a clock
-// that differs from the API server's.
+// outdated reports whether a Pod was created from another revision, or before a requested restart.
 func (o Observation) outdated(p *Pod) bool {
+	return o.onOldRevision(p) || p.LacksSecret || o.olderThanRestart(p)
+}
+
+// olderThanRestart reports whether a Pod predates a requested restart. The Pod's annotation is checked as well as its creation
+// time, because restartedAt may come from a clock that differs from the API server's.
+func (o Observation) olderThanRestart(p *Pod) bool {
 	due := o.restartDue()
-	olderThanRestart := p.RestartedAt.Before(due) && p.Created.Before(due)
-	return o.onOldRevision(p) || p.LacksSecret || olderThanRestart
+	return p.RestartedAt.Before(due) && p.Created.Before(due)
 }
 
 // onOldRevision reports whether a Pod's revision differs from the wanted one in a way that concerns its pool.

@@ -4,6 +4,8 @@ package plan
 func Remember(o Observation) Memory {
 	m := o.Memory
 	m.HibernatedRevision = hibernatedRevision(o)
+	m.TriedRevisions = triedRevisions(o)
+	m.Leaderless = m.Leaderless.advance(o)
 	m.StableRevision = stableRevision(o)
 	m.PreviousRevision = previousRevision(o)
 	m.TrialStarted = trialStarted(o)
@@ -22,7 +24,8 @@ func Remember(o Observation) Memory {
 		}
 		m.Epoch, m.LastLeaderChange = v.Epoch, o.Now
 	}
-	if m.Revision != o.Revision.Name || !rolling(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipStableAfter {
+	// Elections during a long outage must not hold up the update that ends it.
+	if m.Revision != o.Revision.Name || !rolling(o) || o.Memory.Leaderless.lasts(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipStableAfter {
 		m.Revision, m.LeaderChanges = o.Revision.Name, 0
 	}
 	if h := o.Handoff; h != nil && !h.Running && h.ID != m.LastHandoffID {

@@ -265,7 +265,7 @@ func (m *model) remove(id int32, uid types.UID) {
 		if c.full && len(m.good()) < m.majority() { // nothing commits, and the voter counts only for elections
 			others = slices.DeleteFunc(m.liveVoters(), func(g int32) bool { return g == id || m.isCut(g) })
 		}
-		if p.Running && len(others) < m.majority() {
+		if p.Running && len(others) < m.majority() && !m.longLeaderless() {
 			m.fail("majority rule: voter %d is removed, only %v of the others are good\n%s\n%+v", id, others, m, m.view())
 		}
 	}

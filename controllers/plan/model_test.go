@@ -74,6 +74,9 @@ type model struct {
 
 	noRoom map[int32]bool // members for whose new Pods no node has room
 	update updateState    // for the invariants of a rolling update
+
+	separates func(*modelPod) bool // simulates a NetworkPolicy that keeps a Pod from the other members; nil if there is none
+	outage    outageState          // for the invariants of restarts without a leader
 }
 
 // lateAction is a request that is still in flight.
@@ -108,6 +111,8 @@ type modelClaim struct {
 type modelPod struct {
 	Pod
 	caughtUp time.Time
+	wasReady bool
+	crashed  time.Time // when its process last exited
 }
 
 func newModel(voters, observers int32, fail func(string, ...any)) *model {
@@ -132,6 +137,7 @@ func (m *model) uid() types.UID {
 
 // observe returns an exact Observation of the model.
 func (m *model) observe() Observation {
+	m.noteReadiness()
 	o := Observation{Now: m.now, Want: m.want, Memory: m.memory, Handoff: m.handoff}
 	if m.identity != nil {
 		id := *m.identity
@@ -164,14 +170,26 @@ func (m *model) observe() Observation {
 		}
 	}
 	o.View = m.view()
-	if o.Request, o.RecoverPods = m.request, slices.Clone(m.recoverPods); m.request != nil {
-		for _, p := range o.Pods {
-			if c := m.claims[p.Claim]; p.Running {
-				o.Survivors = append(o.Survivors, Survivor{p.NodeID, c.dir, m.epoch, c.end})
-			}
+	o.Request, o.RecoverPods = m.request, slices.Clone(m.recoverPods)
+	for _, p := range o.Pods {
+		if c := m.claims[p.Claim]; p.Running && !p.Silent && !m.silent {
+			o.Survivors = append(o.Survivors, Survivor{p.NodeID, c.dir, m.epoch, c.end})
 		}
 	}
 	return o
+}
+
+// noteReadiness records when Pods stop being ready, as their condition does.
+func (m *model) noteReadiness() {
+	for _, p := range m.pods {
+		switch {
+		case p.Ready:
+			p.UnreadySince = time.Time{}
+		case p.wasReady:
+			p.UnreadySince = m.now
+		}
+		p.wasReady = p.Ready
+	}
 }
 
 func (m *model) view() *View {
@@ -292,8 +310,11 @@ func (m *model) tick() {
 	m.recoverDisk()
 	m.bindVolumes()
 	m.kubelet()
+	m.enforcePolicy()
 	m.elect()
 	m.replicate()
+	m.noteReadiness()
+	m.noteOutage()
 }
 
 func (m *model) kubelet() {
@@ -319,7 +340,7 @@ func (m *model) kubelet() {
 			p.Problem = "ImagePullBackOff"
 		case c.foreign:
 			p.Problem, p.ErrorCode = "CrashLoopBackOff", "CLUSTER_ID_MISMATCH"
-		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second:
+		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second && m.now.Sub(p.crashed) >= 2*time.Second:
 			if c.formattedWith != nil && !samePlan(c.formattedWith, c.Initial) {
 				m.fail("voter %d starts with the voters %v on its disk, want %v", id, c.formattedWith, c.Initial)
 			}

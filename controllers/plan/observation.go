@@ -479,7 +479,8 @@ type Handoff struct {
 // Memory is state that cannot be observed, so the status carries it between reconciles. Losing it costs no
 // data while the identity record or a PVC exists. It resets the count of elections, the handoff backoff, the leader trial and
 // the order in which Pods get quota, and turns a revert into an ordinary update. During a move to other nodes, a member that
-// loses its Pod then gets the new revision, and stays Pending.
+// loses its Pod then gets the new revision, and stays Pending. Without a leader, a corrected spec that a Pod already has
+// reaches no more voters.
 type Memory struct {
 	Bootstrapped  bool   // the condition Bootstrapped is true
 	Ready         bool   // the condition Ready is true for the current generation
@@ -503,6 +504,9 @@ type Memory struct {
 	HandBackRequested bool
 	// HandBackSucceeded is true if a voter has led with Revision since the last such request.
 	HandBackSucceeded bool
+	// TriedRevisions are the stored revisions that a member has had while there was a leader, sorted.
+	TriedRevisions []string
+	Leaderless     Leaderless
 	// HibernatedRevision is the last revision that worked before a hibernation. It is "" once the voters have Pods again.
 	HibernatedRevision string
 	// HandoffFailures counts the failed handoffs since the last successful one. It determines the backoff.

@@ -49,6 +49,7 @@ var runningRules = []rule{
 	{check: "Bootstrap", apply: bootstrap},
 	{check: "Recovery", apply: recoverQuorum},
 	{check: "FullDisks", apply: replaceDiskFullVoter},
+	{check: checkLeaderless, apply: restartWithoutLeader},
 	{check: "Leader", apply: noQuorum},
 	{check: "EvenSize", apply: finishChange, needsLeader: true},
 	{check: "Repair", apply: repair, needsLeader: true},

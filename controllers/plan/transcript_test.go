@@ -65,6 +65,12 @@ var scenarios = map[string]func(*recorder){
 		r.recordUntil(stalled)
 		r.update("r1")
 	},
+	"no-leader": func(r *recorder) {
+		r.event("a NetworkPolicy separates the members, unless they have a label of revision r2")
+		r.separates = func(p *modelPod) bool { return p.Revision != "r2" }
+		r.recordUntil(stalled)
+		r.update("r2")
+	},
 	"lost-disk": func(r *recorder) {
 		r.event("the user deletes the PVC and the Pod of voter 2")
 		r.loseDisk(2)
