@@ -62,7 +62,7 @@ func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*
 		LookupEnv: func(k string) (string, bool) { v, ok := env[k]; return v, ok },
 		FS:        root,
 		Listen:    p.runner.network.listen(p.obj, p.addr),
-		Dial:      p.runner.network.dial(p.addr),
+		Dial:      p.dialer(),
 		Kill:      kill,
 	}
 	done := make(chan int, 1)

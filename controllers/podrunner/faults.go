@@ -3,6 +3,7 @@ package podrunner
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"sync"
 
@@ -29,6 +30,7 @@ const (
 	unready faultKind = iota
 	down
 	fullDisk
+	policy   // for this fault, podFault.pod has only a namespace
 	stranded // for this fault, podFault.pod names the PVC instead of the pod
 )
 
@@ -70,6 +72,27 @@ func (r *Runner) FillDisk(pod types.NamespacedName, full bool) { r.faults.set(fu
 // StrandClaim leaves new pods that mount this PVC unscheduled, as if the only node with its volume
 // were gone. Scheduled pods keep running.
 func (r *Runner) StrandClaim(claim types.NamespacedName) { r.faults.set(stranded, claim, true) }
+
+// policyLabel is the label that RequireLabel requires.
+const policyLabel = "network"
+
+// RequireLabel simulates an ingress NetworkPolicy that admits only pods with the label network: other pods of the
+// namespace can open no connection. Existing connections stay.
+func (r *Runner) RequireLabel(namespace string) {
+	r.faults.set(policy, types.NamespacedName{Namespace: namespace}, true)
+}
+
+// dialer returns the function with which a pod's process opens connections.
+func (p *pod) dialer() func(context.Context, string, string) (net.Conn, error) {
+	dial := p.runner.network.dial(p.addr)
+	_, admitted := p.obj.Labels[policyLabel]
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !admitted && p.runner.faults.has(policy, types.NamespacedName{Namespace: p.key.Namespace}) {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
+		}
+		return dial(ctx, network, address)
+	}
+}
 
 // KillProcess kills the pod's process as SIGKILL would, and its container is then restarted. It
 // reports whether a process was running.

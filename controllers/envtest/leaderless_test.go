@@ -1,0 +1,51 @@
+package envtest_test
+
+import (
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+
+	. "github.com/onsi/ginkgo/v2"
+	. "github.com/onsi/gomega"
+)
+
+var _ = Describe("Voters that elect no leader", func() {
+	// The policy blocks one direction, so the first updated voter wins elections, and resigns each time.
+	It("stall the quorum, and get a corrected spec", long, func(ctx SpecContext) {
+		b := newQuorum()
+		b.Spec.Rollout.MemberTimeout = &v1alpha1.Duration{Duration: time.Minute}
+		op, mq := b.start(ctx)
+		expectCurrent(ctx, mq)
+		appendOne(ctx, mq, "before")
+		uids := uidsOf(ctx, mq)
+
+		runner.RequireLabel(mq.Namespace)
+		for id := range 3 {
+			runner.KillProcess(memberPod(mq, id)) // to close its connections
+		}
+		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			stalled := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionStalled)
+			g.Expect(stalled).To(HaveValue(And(HaveField("Reason", v1alpha1.ReasonNoLeader), HaveField("Message", ContainSubstring("NetworkPolicy")))))
+		})
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member was restarted")
+
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
+			q.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"metadata":{"labels":{"network":"quorum"}}}`)}
+		})
+		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.ObservedGeneration).To(Equal(live.Generation))
+			if stalled := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionStalled); stalled != nil {
+				StopTrying("the repair has stalled: " + stalled.Message).Now()
+			}
+			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue())
+		})
+		for id := range 3 {
+			Expect(op.oracle.podsCreated(memberPod(mq, id))).To(Equal(2), "member %d restarts once", id)
+		}
+		appendOne(ctx, mq, "after")
+		Expect(readAll(ctx, mq, "after")).To(ContainElement("before"))
+	}, SpecTimeout(5*time.Minute))
+})
