@@ -195,9 +195,11 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		return nil
 	}
 	v := s.view.Load()
-	if !r.followsRedirects() && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
+	wouldNeverLeave := !r.followsRedirects() && v.Role != raft.Leader
+	wouldWaitForever := v.Stuck > 0 || (f.Offset >= v.TopicEnd && v.Stalled())
+	if wouldNeverLeave || wouldWaitForever {
 		// Send the consumer to the leader, in two cases: it follows no redirect and would otherwise
-		// never leave this follower, or it waits for new records that this member no longer receives. The
+		// never leave this follower, or it waits for records that this member no longer receives or serves. The
 		// response has both an error and a preferred replica, because some clients look up the leader after
 		// the error, and others (franz-go) move only to a preferred replica.
 		s.readers.Forget(r.conn)
@@ -289,7 +291,7 @@ func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 
 // describeCopy returns the end and the age of this member's committed records, for a stale read.
 func (s *server) describeCopy() *wire.ListOffsetsResponse {
-	v := s.view.Load().At(s.now())
+	v := s.view.Load()
 	if !v.ServesStaleReads(s.cfg.ObserverOnly) {
 		return &wire.ListOffsetsResponse{Error: raft.OffsetNotAvailable}
 	}

@@ -71,7 +71,7 @@ func (s *server) fetchSnapshot(r *request, f raft.FetchSnapshotRequest) error {
 // peerFetch handles a replica's Fetch. The leader records the sender's listeners in the member table,
 // and includes the table in the response if the sender's copy is outdated.
 func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
-	st := l.view.Load()
+	st := l.lastView
 	if !l.admits(r, f) {
 		return
 	}
@@ -95,7 +95,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	ask(l, r, r.inbound(f), func(fetched replica.FetchResult) {
 		extra := wire.Extra{Pool: l.poolFor(f.Replica.ID)}
 		if l.leads && r.Tag != nil && r.Tag.TableVersion != l.members.version {
-			extra.Table = l.members.table(l.view.Load().Voters)
+			extra.Table = l.members.table(l.lastView.Voters)
 		}
 		if fetched.Range != nil {
 			l.reads.Replicate(l.forReads(r), fetch.ObserverFetch{

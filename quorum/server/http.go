@@ -58,7 +58,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 }
 
 func (s *server) ready() (bool, string) {
-	v := s.view.Load().At(s.now())
+	v := s.view.Load()
 	if v == nil {
 		return false, *s.opening.Load()
 	}
@@ -75,7 +75,7 @@ func (s *server) admin() *admin.Handlers {
 // adminMember implements admin.Member.
 type adminMember struct{ *server }
 
-func (m adminMember) View() *view             { return m.view.Load().At(m.now()) }
+func (m adminMember) View() *view             { return m.view.Load() }
 func (m adminMember) Ready() (bool, string)   { return m.ready() }
 func (m adminMember) Now() raft.Instant       { return m.now() }
 func (m adminMember) Queued() int             { return m.host.Queued() }

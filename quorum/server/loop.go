@@ -33,6 +33,9 @@ type Loop struct {
 	guard   *fencing.Guard
 	trace   admin.Trace
 	pool    readerPool
+	// lastView is what Publish stored last. Code on the loop uses it, because server.view reports a loop that was stuck
+	// until the next Publish.
+	lastView *view
 
 	dialFailures map[raft.NodeID]*dialFailure // by the ID of a raft.Destination, which is negative for a bootstrap server
 
@@ -290,7 +293,7 @@ func (l *Loop) Replied(r transport.Reply) {
 		l.step(replica.Core{Event: located(r.Table)})
 	}
 	if r.Pool != nil && !l.leads && fetch.Epoch == l.epoch {
-		l.usePool(fetch.Leader, l.view.Load().Voters, r.Pool)
+		l.usePool(fetch.Leader, l.lastView.Voters, r.Pool)
 	}
 	l.step(replica.Fetched{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: fetch, Records: r.Records})
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {

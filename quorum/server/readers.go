@@ -138,7 +138,7 @@ func (l *Loop) recordLoad(f raft.FetchRequest, load *wire.ReaderLoad) {
 		l.pool.reports[id] = report
 	}
 	end := l.dir.Log.End()
-	if v := l.view.Load(); v.EpochCommitted() && !v.Voters.Contains(f.Replica) {
+	if v := l.lastView; v.EpochCommitted() && !v.Voters.Contains(f.Replica) {
 		end = l.replica.HighWatermark() // an observer gets only committed records
 	}
 	if arrived := !report.caughtUp && f.Offset >= end; arrived || report.Capacity != load.Capacity {

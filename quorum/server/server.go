@@ -18,6 +18,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/fetch"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/loglimit"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/schedule"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -76,7 +77,7 @@ type server struct {
 	// requests.
 	codecs struct{ controller, client, logins *wire.Codec }
 
-	view    atomic.Pointer[view]   // the latest published view; nil until the directory is open
+	view    published.Latest       // for code outside the loop; has no view until the directory is open
 	opening atomic.Pointer[string] // why the member is not ready while view is nil
 	done    <-chan struct{}        // closed when the loop has ended
 	metrics admin.Metrics
@@ -127,6 +128,7 @@ func newServer(o Options, host Host, done <-chan struct{}) *server {
 		began:   time.Now(),
 		checks:  make(chan struct{}, maxChecks),
 	}
+	s.view.Now = s.now
 	s.readers = readers.New(s.cfg.NodeID, s.cfg.ReadReplicas, readerCapacity(s.connectionLimit(config.Client)))
 	s.access = &access.Control{Options: access.Options{
 		File: o.AccessFile, Config: o.Config, FS: o.FS, Log: o.Log, Wall: o.Wall, Now: s.now,

@@ -9,7 +9,7 @@ type view = published.View
 
 // viewIsStale reports whether the published view has an outdated high watermark, epoch or leader.
 func (l *Loop) viewIsStale() bool {
-	v := l.view.Load()
+	v := l.lastView
 	return v != nil && (v.Committed != l.replica.HighWatermark() || v.Election.Epoch != l.epoch || v.Leader != l.replica.Leader())
 }
 
@@ -44,7 +44,7 @@ func (l *Loop) Publish() {
 	if v.LacksLeader() {
 		v.Unreachable = l.unreachablePeer(v.Election.Leader)
 	}
-	before := l.view.Load()
+	before := l.lastView
 	if before != nil && before.EpochCommitted() && !v.EpochCommitted() {
 		l.currentAt = max(l.currentAt, before.LastCurrent())
 	}
@@ -63,6 +63,7 @@ func (l *Loop) Publish() {
 	v.Recent = published.RecentEvents(before, v, l.Wall())
 	l.logChanges(before, v)
 	l.metrics.Observe(before, v)
+	l.lastView = v
 	l.view.Store(v)
 }
 

@@ -30,7 +30,7 @@ type View struct {
 	DataBytes  int64 // size of the newest snapshot plus the log after it, which DataLimit limits
 	DataLimit  int64
 
-	Stuck time.Duration // the view's age if the method At found it stale, and otherwise 0
+	Stuck time.Duration // the view's age if Latest.Load found it stale, and otherwise 0
 
 	LeaderContact  raft.Instant   // time of the last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
@@ -44,27 +44,6 @@ type View struct {
 	Unreachable *status.UnreachablePeer // while LacksLeader is true: a peer that this member cannot connect to, or nil
 
 	FetchTimeout int64 // the fetch timeout in nanoseconds, the unit of raft.Instant
-}
-
-// minStuck is the minimum age at which a view counts as stale. Even an idle event loop publishes a
-// view every second.
-const minStuck = 3 * time.Second
-
-// At returns the view to report at the time now, which is normally v itself. If the event loop has
-// published nothing for two fetch timeouts, for example because its disk hangs, another member has
-// probably become the leader. At then returns a copy that names no leader and is not ready. It returns
-// nil for a nil view.
-func (v *View) At(now raft.Instant) *View {
-	if v == nil || time.Duration(now-v.Now) <= max(2*time.Duration(v.FetchTimeout), minStuck) {
-		return v
-	}
-	stale := *v
-	stale.Stuck = time.Duration(now - v.Now)
-	stale.Role = raft.Unattached
-	stale.Leader = raft.None
-	stale.LeaderEndpoints = nil
-	stale.Progress = nil
-	return &stale
 }
 
 // EpochCommitted reports whether this member is the leader and has committed a record of its own
@@ -190,11 +169,11 @@ func (v *View) unreachableClause() string {
 	}
 }
 
-// Stalled reports whether a member that is not the leader has stopped receiving records: its disk is
+// Stalled reports whether a member that is not the leader has stopped receiving records: its loop is stuck, its disk is
 // below the reserve, or it has heard from no leader for longer than an election takes. Consumers that
 // read from it would wait indefinitely.
 func (v *View) Stalled() bool {
-	return v.Role != raft.Leader && (v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
+	return v.Role != raft.Leader && (v.Stuck > 0 || v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
 }
 
 // Nodes lists the members that have the given listener. For the CLIENT listener it omits members that
