@@ -93,10 +93,11 @@ func (x *search) finishLookup(found topology, err error) {
 	}
 }
 
-// succeeded ends the backoff of lookups.
+// succeeded records that the known cluster has served a request, and ends the backoff of lookups.
 func (s *session) succeeded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.doubtedSince = time.Time{}
 	if s.search.lookup == nil {
 		s.search.failingSince = time.Time{}
 	}
@@ -353,7 +354,7 @@ func lookupError(asked []*member) error {
 // mayFindLeader reports whether a lookup has failed although a member responded to it, so that waiting may help.
 func (s *session) mayFindLeader(err error) bool {
 	_, rejected := errors.AsType[*Error](err)
-	return s.currentTrouble().served && (rejected || errors.Is(err, errKnowsNoLeader))
+	return s.currentTrouble().served && (rejected || errors.Is(err, errKnowsNoLeader) || errors.Is(err, errOtherCluster))
 }
 
 var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)

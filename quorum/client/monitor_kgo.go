@@ -131,7 +131,7 @@ func (c *kgoConn) decode(h wire.Header, body []byte) {
 		return
 	}
 	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
-		c.session.learn(c.address, metadata)
+		_ = c.session.learn(c.address, metadata) // the handshake has checked the cluster ID
 	}
 	c.recordResult(resp)
 }

@@ -276,7 +276,10 @@ func (s *session) requestMetadata(k *conn, req *kmsg.MetadataRequest, extra time
 	if want := s.client.Topic; want != "" && want != t.topic {
 		return topology{}, nil, &Error{Code: raft.UnknownTopicOrPartition, Message: fmt.Sprintf("the quorum's topic is %s, not %s", t.topic, want)}
 	}
-	s.learn(k.address, resp)
+	if err := s.learn(k.address, resp); err != nil {
+		k.broken = true
+		return topology{}, nil, err
+	}
 	return t, resp, checkFor(readingRoles, resp.Topics[0].ErrorCode, nil)
 }
 

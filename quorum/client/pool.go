@@ -173,11 +173,14 @@ func (s *session) release(k *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.member(k.address)
-	if k.broken {
+	switch {
+	case k.broken:
 		m.closeIdle() // the other connections to that member are probably broken too
-		return
+	case s.isOtherCluster(k.cluster):
+		k.monitored.discard()
+	default:
+		s.put(m, k)
 	}
-	s.put(m, k)
 }
 
 // put passes a working connection to the oldest waiter, or keeps it. It returns nil unless it has kept it. The caller holds mu.

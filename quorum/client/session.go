@@ -17,6 +17,7 @@ import (
 // leader. A Log has a session of its own. See ADR 32.
 //
 //	session.go   the topology, and the lifetime of a session
+//	cluster.go   when the session accepts another cluster ID
 //	pool.go      idle connections, and the callers that wait for one
 //	opening.go   new connections, and their budget
 //	lookup.go    the search for the leader
@@ -44,10 +45,12 @@ type session struct {
 	// confirmedAt is when a member last named the known leader, and lastLeader is that leader, even after forget.
 	confirmedAt time.Time
 	lastLeader  string
-	search      search
-	writes      writeActivity
-	standby     standby
-	trouble     trouble
+	// doubtedSince is when the session lost its leader or met another cluster. It is zero while the known cluster works.
+	doubtedSince time.Time
+	search       search
+	writes       writeActivity
+	standby      standby
+	trouble      trouble
 }
 
 // topology is the content of a Metadata response.
@@ -170,13 +173,20 @@ func (s *session) topology() topology {
 	return s.known
 }
 
-// learn processes a member's Metadata response.
-func (s *session) learn(address string, resp *kmsg.MetadataResponse) {
+// learn processes a member's Metadata response. It fails if the member belongs to a cluster that the session does not accept.
+func (s *session) learn(address string, resp *kmsg.MetadataResponse) error {
 	t := topologyOf(resp)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.admit(address, t); err != nil {
+		return err
+	}
+	if t.provesLeader(address) {
+		s.doubtedSince = time.Time{}
+	}
 	s.trouble.recordMetadata(address, resp, t.leader, s.known.leader)
 	s.adopt(t)
+	return nil
 }
 
 // learnLeader processes the leader that a response other than Metadata names. The result has no leader if its address is unknown.
@@ -204,6 +214,7 @@ func (s *session) adopt(t topology) {
 		if first && m.address != t.leader {
 			m.cancelUnanswered()
 		}
+		m.dropOtherClusters(t.cluster)
 		s.abortIfReplaced(m, elected)
 		s.review(m)
 	}
@@ -217,6 +228,7 @@ func (s *session) forget(t topology) {
 	defer s.mu.Unlock()
 	if s.known.leader == t.leader && s.known.epoch == t.epoch {
 		s.known.leader = ""
+		s.doubt()
 	}
 }
 

@@ -24,7 +24,7 @@ type writeActivity struct {
 func (s *session) wrote() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.trouble.metadataErr = nil
+	s.trouble.metadataErr, s.doubtedSince = nil, time.Time{}
 	since := time.Since(s.writes.checked)
 	if since < checkSparesEvery {
 		return

@@ -1,0 +1,58 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A restored quorum has a new cluster ID, and its clients should follow it. But a member's name may also resolve to an IP address
+// that a member of an unrelated quorum has taken over. So a session accepts another cluster ID only from an address that the user
+// has chosen, and only if the known cluster seems to be gone.
+
+// clusterGoneAfter is how long the known cluster must have had no leader. It is several times as long as an election.
+const clusterGoneAfter = 10 * time.Second
+
+var errOtherCluster = errors.New("belongs to another cluster")
+
+// admit returns an error unless the session may use the member that has sent a topology. The caller holds mu.
+func (s *session) admit(address string, t topology) error {
+	if !s.isOtherCluster(t.cluster) {
+		return nil
+	}
+	s.doubt()
+	isGone := time.Since(s.doubtedSince) >= clusterGoneAfter
+	if isGone && t.leader != "" && slices.Contains(s.bootstrap, address) {
+		return nil
+	}
+	return fmt.Errorf("%w, %q instead of %q; the client follows a new cluster only at a bootstrap address, after %s without a leader",
+		errOtherCluster, t.cluster, s.known.cluster, clusterGoneAfter)
+}
+
+// provesLeader reports whether the topology from an address shows that its cluster has a leader. A voter forgets a silent leader,
+// but an observer keeps naming it, even if no voter is left.
+func (t topology) provesLeader(from string) bool {
+	isObserver := t.lists(from) && !slices.Contains(t.voters, from)
+	return t.leader != "" && (!isObserver || from == t.leader)
+}
+
+// isOtherCluster reports whether the session knows a cluster with another ID. The caller holds mu.
+func (s *session) isOtherCluster(id string) bool { return s.lastLeader != "" && id != s.known.cluster }
+
+// doubt starts the wait for clusterGoneAfter. The time since the last Metadata response would not do, because a session that works
+// sends few of those requests. The caller holds mu.
+func (s *session) doubt() {
+	if s.doubtedSince.IsZero() {
+		s.doubtedSince = time.Now()
+	}
+}
+
+// dropOtherClusters closes the idle connections that do not lead to the given cluster.
+func (m *member) dropOtherClusters(id string) {
+	for _, idle := range slices.Clone(m.idle) {
+		if idle.cluster != id {
+			m.drop(idle.conn, nil)
+		}
+	}
+}

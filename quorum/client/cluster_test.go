@@ -1,0 +1,106 @@
+package client_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+)
+
+// staleNames is a client's resolver, for which some addresses lead to a member of another quorum.
+type staleNames struct {
+	other   *memquorum.Quorum
+	wrong   atomic.Pointer[func(address string) bool]
+	reached atomic.Int32 // connections to the other quorum
+}
+
+func newStaleNames(t *testing.T, q *memquorum.Quorum) *staleNames {
+	t.Helper()
+	n := &staleNames{other: memquorum.Start(t, memquorum.Options{Voters: 1, Name: "other", ClusterID: "other", Net: q.Net})}
+	write(t, openTable(t, n.other, q.Net.Dial, ""), "owner=theirs")
+	n.mislead(func(string) bool { return false })
+	return n
+}
+
+func (n *staleNames) mislead(wrong func(address string) bool) { n.wrong.Store(&wrong) }
+
+func (n *staleNames) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if (*n.wrong.Load())(address) {
+		n.reached.Add(1)
+		address = n.other.Members[0].Address(config.Client)
+	}
+	return n.other.Net.Dial(ctx, network, address)
+}
+
+func TestWorkingTableIgnoresAnotherQuorumAtItsBootstrapAddresses(t *testing.T) {
+	for name, writes := range map[string]bool{"a standby": false, "a writer's spare connections": true} {
+		t.Run(name, func(t *testing.T) {
+			withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+				write(t, openTable(t, q, q.Net.Dial, ""), "owner=ours")
+				names, leader := newStaleNames(t, q), q.Leader().Address(config.Client)
+				table := openTable(t, q, names.dial, "")
+				events := watched(t, table)
+				events()
+				names.mislead(func(address string) bool { return address != leader })
+				for range 40 {
+					if time.Sleep(time.Second); writes {
+						write(t, table, "absent")
+					}
+				}
+				if got := events(); got != "" || names.reached.Load() == 0 {
+					t.Errorf("got the events %q after %d connections to the other quorum; want none after some", got, names.reached.Load())
+				}
+			})
+		})
+	}
+}
+
+// The table has not asked for the topology for a long time when its leader fails.
+func TestLookupPassesOverAnotherQuorum(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		names := newStaleNames(t, q)
+		table := openTable(t, q, func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := names.dial(ctx, network, address)
+			return withoutStandbys{c}, err
+		}, "")
+		write(t, table, "owner=ours")
+		time.Sleep(2 * time.Minute)
+		names.mislead(func(string) bool { return true })
+		time.AfterFunc(5*time.Second, func() { names.mislead(func(string) bool { return false }) })
+		q.Leader().Kill()
+		time.Sleep(100 * time.Millisecond)
+		write(t, table, "k=1")
+		wantContent(t, table, "", "k=1 owner=ours")
+		if names.reached.Load() == 0 {
+			t.Error("the lookup did not reach the other quorum")
+		}
+	})
+}
+
+func TestOnlyABootstrapAddressIntroducesAnotherQuorum(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		names, bootstrap := newStaleNames(t, q), q.Members[0].Address(config.Client)
+		c := &client.Client{Dial: names.dial, Bootstrap: []string{bootstrap}}
+		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		write(t, table, "owner=ours")
+		names.mislead(func(address string) bool { return address != bootstrap })
+		for _, m := range q.Members {
+			m.Kill()
+		}
+		time.Sleep(time.Minute)
+		wantContent(t, table, "", "owner=ours")
+
+		names.mislead(func(string) bool { return true })
+		time.Sleep(5 * time.Second) // the table has waited long enough
+		wantContent(t, table, "", "owner=theirs")
+	})
+}
