@@ -174,8 +174,9 @@ var keys = []Key{
 	}, "ID of the only topic. Must be the same on every member. Never change it, because clients cache it."),
 	enum("client.read.replicas", "auto", []string{"auto", "rack", "observers", "leader"}, func(c *Config, v string) { c.ReadReplicas = ReadReplicas(v) },
 		"Where consumers are redirected to read. auto: an observer in the client's rack, else any observer, else a voter in its rack, "+
-			"else the leader. rack: a member in the client's rack, else the leader. observers: any observer, else the leader. leader: "+
-			"always the leader. Readers are spread evenly over the members that qualify. Use the same value on every member."),
+			"else the leader, or any voter for a Table that does not write. rack: a member in the client's rack, else the leader. "+
+			"observers: any observer, else the leader. leader: always the leader. "+
+			"Readers are spread evenly over the members that qualify. Use the same value on every member."),
 	kafka(millis("producer.id.expiration.ms", "86400000", 1, maxMs, func(c *Config, v time.Duration) { c.ProducerIDExpiry = v },
 		"The state of an idempotent producer expires after this long without an append. The producer can continue, "+
 			"but a batch that it retries counts as a new one. With more than 100000 producers, those idle the longest expire first.")),

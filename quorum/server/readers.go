@@ -44,6 +44,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		Movable: r.followsRedirects() && inRange && current,
 	}
 	if table := f.Filter; table != nil {
+		fetch.OfTable, fetch.Awaited = true, table.Eager
 		fetch.Stays, fetch.Standby, fetch.HasStandby = table.Stay, table.Standby, table.HasStandby
 	}
 	d := s.readers.Route(s.now(), fetch)

@@ -70,6 +70,8 @@ type Fetch struct {
 	// MayStall is set if the client may stop fetching after a redirect to a member that its cached metadata lacks.
 	MayStall bool
 	Reaches  func(raft.NodeID) bool // whether the client has an address for a member
+	// OfTable is set if the client is a Table, and Awaited if a caller waits for its position, as during a load.
+	OfTable, Awaited bool
 	// Stays is set while a Table connects to the target of its last redirect, or after that has failed. It is then moved only
 	// if it must leave.
 	Stays bool
@@ -191,8 +193,10 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	switch {
 	case mustLeave, leads && best.rank < ownRank:
 		return best.id
+	case best.rank == ownRank && here.Voter && b.usesAllVoters(f) && (arrived || f.Awaited):
+		return raft.None // an equal voter is not worth a delay, and a command such as get exits before the next check
 	case best.id == b.pool.leader && !b.belongsAtLeader(here, f):
-		return raft.None // do not move readers to the leader just to even out the load
+		return raft.None
 	case best.rank < ownRank, best.rank == ownRank && best.isDueFrom(b.count-b.leaving):
 		if b.mayMove(now) {
 			return best.id
@@ -209,10 +213,14 @@ func (b *Balancer) standbyHasRoom(now raft.Instant, f Fetch) bool {
 	return f.HasStandby && f.Standby != b.self && i >= 0 && b.pool.members[i].readers(now) < b.pool.members[i].Capacity
 }
 
+// usesAllVoters reports whether the leader and the other voters suit a reader equally. Only a Table stays at its
+// member through an election, and keeps a standby connection for when that member stops.
+func (b *Balancer) usesAllVoters(f Fetch) bool { return f.OfTable && b.mode == config.ReadAuto }
+
 // belongsAtLeader reports whether a reader for which the leader is the best member is worth a new connection there: because the mode
-// says so, or to bring it into its own rack. Otherwise a reader stays where an election has left it.
+// says so, to bring it into its own rack, or as the leader's share of the Tables. Otherwise a reader stays where an election has left it.
 func (b *Balancer) belongsAtLeader(here Member, f Fetch) bool {
-	if b.mode == config.ReadLeader {
+	if b.mode == config.ReadLeader || b.usesAllVoters(f) {
 		return true
 	}
 	leader, _ := b.pool.find(b.pool.leader)
@@ -269,8 +277,8 @@ func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok b
 const never = 100 // the rank of a member that gets no readers
 
 // rank returns how suitable member m is for a reader; lower is better. Other things being equal, the leader
-// ranks before the other voters, which learn of each commit later. For a client that may stall, it also ranks
-// before the observers outside the client's rack.
+// ranks before the other voters, which learn of each commit later (but see usesAllVoters). For a client that may stall,
+// it also ranks before the observers outside the client's rack.
 func (b *Balancer) rank(m Member, f Fetch) int {
 	observer := !m.Voter
 	safeObserver := observer && !f.MayStall
@@ -279,6 +287,10 @@ func (b *Balancer) rank(m Member, f Fetch) int {
 	var preferred []bool
 	switch b.mode {
 	case config.ReadAuto:
+		if b.usesAllVoters(f) {
+			preferred = []bool{observer && near, observer, near, true}
+			break
+		}
 		preferred = []bool{observer && near, safeObserver, near && leader, near, leader, observer, true}
 	case config.ReadRack:
 		preferred = []bool{near && leader, near, leader, true}

@@ -24,9 +24,10 @@ type world struct {
 }
 
 type consumer struct {
-	rack     string
-	mayStall bool
-	at       raft.NodeID
+	rack           string
+	mayStall       bool
+	table, loading bool
+	at             raft.NodeID
 }
 
 // newWorld has voters 0, 1 and 2 in the racks a, b and c.
@@ -71,7 +72,8 @@ func (w *world) run(d time.Duration) map[raft.NodeID]int {
 		for range 2 {
 			w.now = w.now.Add(time.Second / 2)
 			for _, c := range w.readers {
-				switch d := w.balancers[c.at].Route(w.now, Fetch{Conn: c, Rack: c.rack, MayStall: c.mayStall, Movable: true, Reaches: everywhere}); d.Action {
+				f := Fetch{Conn: c, Rack: c.rack, MayStall: c.mayStall, OfTable: c.table, Awaited: c.loading, Movable: true, Reaches: everywhere}
+				switch d := w.balancers[c.at].Route(w.now, f); d.Action {
 				case Redirect:
 					c.at = d.To
 					w.redirects++
@@ -117,6 +119,54 @@ func TestReadersGoToTheBestMembers(t *testing.T) {
 		if diff := cmp.Diff(c.want, w.run(20*time.Second)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}
+	}
+}
+
+func (w *world) addTables(n int, table consumer) {
+	table.table = true
+	for range n {
+		w.readers = append(w.readers, new(table))
+	}
+}
+
+func TestTablesUseAllVoters(t *testing.T) {
+	type counts = map[raft.NodeID]int
+	for _, c := range []struct {
+		name      string
+		mode      config.ReadReplicas
+		observers []string
+		table     consumer
+		want      counts
+	}{
+		{name: "from the leader", mode: config.ReadAuto, want: counts{0: 4, 1: 4, 2: 4}},
+		{name: "from a follower", mode: config.ReadAuto, table: consumer{at: 1}, want: counts{0: 4, 1: 4, 2: 4}},
+		{name: "not during a load", mode: config.ReadAuto, table: consumer{loading: true}, want: counts{0: 12}},
+		{name: "a rack comes first", mode: config.ReadAuto, table: consumer{rack: "c", loading: true}, want: counts{2: 12}},
+		{name: "the leader's rack", mode: config.ReadAuto, table: consumer{rack: "a", at: 1}, want: counts{0: 12}},
+		{name: "an observer comes first", mode: config.ReadAuto, observers: []string{"a"}, want: counts{1000: 12}},
+		{name: "not in rack mode", mode: config.ReadRack, want: counts{0: 12}},
+		{name: "not in observers mode", mode: config.ReadObservers, want: counts{0: 12}},
+		{name: "not in leader mode", mode: config.ReadLeader, want: counts{0: 12}},
+	} {
+		w := newWorld(c.mode, 100)
+		w.addObservers(100, c.observers...)
+		w.addTables(12, c.table)
+		if diff := cmp.Diff(c.want, w.run(30*time.Second)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", c.name, diff)
+		}
+		if w.run(10 * time.Second); w.redirects > 0 {
+			t.Errorf("%s: %d moves in a balanced pool", c.name, w.redirects)
+		}
+	}
+}
+
+func TestShortLivedTableIsNotMovedToAnEqualVoter(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addReaders(20, "")
+	w.run(5 * time.Second)
+	w.addTables(1, consumer{})
+	if w.run(2 * time.Second); w.redirects > 0 {
+		t.Errorf("%d moves, want none", w.redirects)
 	}
 }
 

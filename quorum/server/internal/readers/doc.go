@@ -6,10 +6,11 @@
 // a preferred read replica (KIP-392) in a Fetch response:
 //
 //   - Consumers start at the leader, which sends each to the least loaded member of the best rank (see rank).
-//   - A member with more than its share moves readers to one with less, which fills new observers.
+//   - A member with more than its share moves readers to one with less, which fills new observers. Without observers,
+//     it spreads Tables over all voters, after their first load.
 //   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away: a Table to the
 //     member of its standby connection.
-//   - A follower keeps the readers that an election has left there, unless the mode or their rack names the leader.
+//   - Apart from that, a follower keeps the readers that an election has left there, unless the mode or their rack names the leader.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
 //   - A client that may stall on a redirect stays at the leader, unless it is full or outside the client's rack (see refresh.go).
 //
