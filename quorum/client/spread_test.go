@@ -52,6 +52,8 @@ func TestIdleTablesDoNotDelayAFailover(t *testing.T) {
 			write(t, writer, "other=2")
 			longest = max(longest, time.Since(began))
 		}
-		t.Errorf("PAUSE %s", longest)
+		if longest > 450*time.Millisecond {
+			t.Errorf("the writes paused for %s", longest)
+		}
 	})
 }

@@ -35,11 +35,13 @@ func endOfWait(now raft.Instant, wait time.Duration) raft.Instant {
 	return end - end%raft.Instant(waitGrain)
 }
 
-// tail holds the polls that wait in one epoch. Its goroutine (followLog) is the only one that the replica wakes for them. It
+// tail holds the polls that wait. Its goroutine (followLog) is the only one that the replica wakes for them. It
 // decodes each commit once, and continues only the polls whose prefix the commit touches.
+//
+// An election does not end their waits, because it changes no committed record. Otherwise all Tables would ask the voters for
+// the new leader while those need their CPU time to elect it. A Table learns of the new epoch with its next Fetch.
 type tail struct {
 	*keyfilter.Tail[*poll] // guarded by polls.mu
-	epoch                  raft.Epoch
 }
 
 func (ps *polls) begin(p *poll) {
@@ -77,8 +79,8 @@ func (s *Service) waitInTail(p *poll) bool {
 		return false
 	}
 	t := s.polls.tail
-	if t == nil || t.epoch != v.Election.Epoch { // a tail of an earlier epoch ends by itself
-		t = &tail{keyfilter.NewTail[*poll](v.TopicEnd), v.Election.Epoch}
+	if t == nil {
+		t = &tail{Tail: keyfilter.NewTail[*poll](v.TopicEnd)}
 		s.polls.tail = t
 		s.member.Go(func() { s.followLog(t) })
 	}
@@ -143,14 +145,12 @@ func (s *Service) Hurry(conn *transport.Conn) {
 }
 
 // followLog advances a tail until it has no polls at a timeout, or cannot continue. The remaining polls then scan by
-// themselves, and so learn of a new epoch, a snapshot or an error.
+// themselves, and so learn of a snapshot or an error.
 func (s *Service) followLog(t *tail) {
 	for s.advance(t) {
 	}
 	s.polls.mu.Lock()
-	if s.polls.tail == t {
-		s.polls.tail = nil
-	}
+	s.polls.tail = nil
 	left := t.Clear()
 	for _, p := range left {
 		s.polls.leftTailAt(p, t.Position())
@@ -165,7 +165,7 @@ func (s *Service) followLog(t *tail) {
 func (s *Service) advance(t *tail) bool {
 	before, began := t.Position(), s.member.Now() // only this goroutine changes the position
 	read, ok := s.awaitRead(replica.Read{
-		LeaderEpoch: t.epoch, Offset: before.Next, MinBytes: 1, MaxBytes: MaxBytes, MaxWait: MaxWait,
+		LeaderEpoch: -1, Offset: before.Next, MinBytes: 1, MaxBytes: MaxBytes, MaxWait: MaxWait,
 	})
 	if !ok || read.Error != raft.NoError {
 		return false
