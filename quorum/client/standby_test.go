@@ -216,6 +216,7 @@ func TestIdleFleetMakesNoHandshake(t *testing.T) {
 		o := memquorum.Options{Voters: 3 - observers, Observers: observers}
 		withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
 			fleet := []*sidecar{settledSidecar(t, q, ""), settledSidecar(t, q, "")}
+			fleet[0].take() // the members may have moved it to make room for the second
 			time.Sleep(15 * time.Minute)
 			for _, s := range fleet {
 				s.standby(t)
