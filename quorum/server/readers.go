@@ -215,7 +215,8 @@ func (l *Loop) maintainReaders() {
 // itself missing from the pool sends its readers away.
 func (l *Loop) poolFor(id raft.NodeID) []wire.ReaderLoad {
 	now, report := l.now(), l.pool.reports[id]
-	if report == nil || now < report.poolSent.Add(poolEvery) || now < l.ledSince.Add(l.maxReaderLag()) {
+	awaitsRebuild := l.pool.next == 0 // the pool lacks a replica that has just reconnected, as it does for a new certificate
+	if report == nil || awaitsRebuild || now < report.poolSent.Add(poolEvery) || now < l.ledSince.Add(l.maxReaderLag()) {
 		return nil
 	}
 	report.poolSent = now
