@@ -38,7 +38,7 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.
 		}
 		err := r.attempt(ctx, s, a)
 		if refused, ok := errors.AsType[*refusal](err); ok && !refused.unanswered {
-			refused.request = plan.Describe(a)
+			refused.request = plan.Describe(s.mq.Name, a)
 		}
 		result := resultOf(err)
 		s.results.Record(a, result)
@@ -64,14 +64,14 @@ func (r *MetadataQuorumReconciler) attempt(ctx context.Context, s *scope, a plan
 	if plan.Disruptive(a) {
 		left := plan.MaxViewAge - r.now().Sub(s.polledAt())
 		if left <= 0 {
-			return staleView(a)
+			return s.staleView(a)
 		}
 		if evicts {
 			//nolint:forbidigo // the deadline of a context is on the real clock
 			if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < evictionTimeout {
 				return &refusal{
 					Reason: v1alpha1.ReasonViewStale, unanswered: true,
-					Message: fmt.Sprintf("the reconcile has too little time left to %s; retrying", plan.Describe(a)),
+					Message: fmt.Sprintf("the reconcile has too little time left to %s; retrying", plan.Describe(s.mq.Name, a)),
 				}
 			}
 			left = evictionTimeout
@@ -85,18 +85,18 @@ func (r *MetadataQuorumReconciler) attempt(ctx context.Context, s *scope, a plan
 	case err == nil || isRefusal(err):
 		return err
 	case plan.Disruptive(a) && !evicts && ctx.Err() != nil:
-		return staleView(a)
+		return s.staleView(a)
 	}
-	if refused := refusalOf("the request to "+plan.Describe(a), false, err); refused != nil {
+	if refused := refusalOf("the request to "+plan.Describe(s.mq.Name, a), false, err); refused != nil {
 		return refused
 	}
 	return fmt.Errorf("%T: %w", a, err)
 }
 
-func staleView(a plan.Action) error {
+func (s *scope) staleView(a plan.Action) error {
 	return &refusal{
 		Reason: v1alpha1.ReasonViewStale, unanswered: true,
-		Message: fmt.Sprintf("member status became stale before the operator could %s; refreshing", plan.Describe(a)),
+		Message: fmt.Sprintf("member status became stale before the operator could %s; refreshing", plan.Describe(s.mq.Name, a)),
 	}
 }
 
@@ -308,16 +308,17 @@ func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1
 func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, id int32, request status.VotersRequest) error {
 	leader, ok := s.member(id)
 	if !ok {
-		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d has no address", id)}
+		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %s has no address", s.podName(id))}
 	}
 	err := r.Admin.ChangeVoters(ctx, leader, request)
 	var problem *status.Problem
 	switch {
 	case errors.As(err, &problem):
-		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d did not %s voter %d: %s", id,
-			strings.ToLower(request.Change), request.Voter.NodeID, problem.Message)}
+		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %s did not %s voter %s: %s", s.podName(id),
+			strings.ToLower(request.Change), s.podName(request.Voter.NodeID), problem.Message)}
 	case err != nil:
-		return fmt.Errorf("ask leader %d of epoch %d to %s voter %d: %w", id, request.ExpectEpoch, strings.ToLower(request.Change), request.Voter.NodeID, err)
+		return fmt.Errorf("ask leader %s of epoch %d to %s voter %s: %w",
+			s.podName(id), request.ExpectEpoch, strings.ToLower(request.Change), s.podName(request.Voter.NodeID), err)
 	}
 	log.FromContext(ctx).Info("Changed the voters", "change", request.Change, "voter", request.Voter.NodeID, "leader", id, "epoch", request.ExpectEpoch)
 	return nil
@@ -328,7 +329,7 @@ func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, i
 func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan.HandOff) error {
 	leader, ok := s.member(a.Leader)
 	if !ok {
-		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d has no address", a.Leader)}
+		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %s has no address", s.podName(a.Leader))}
 	}
 	request := status.HandoffRequest{
 		ExpectEpoch: a.Epoch, Target: &status.ReplicaKey{NodeID: a.Target, DirectoryID: a.TargetDir},
@@ -344,10 +345,10 @@ func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan
 	var problem *status.Problem
 	switch {
 	case errors.As(err, &problem):
-		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d of epoch %d refused the handoff: %s", a.Leader,
+		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %s of epoch %d refused the handoff: %s", s.podName(a.Leader),
 			a.Epoch, problem.Message)}
 	case err != nil:
-		return fmt.Errorf("ask leader %d of epoch %d to hand off to %d: %w", a.Leader, a.Epoch, a.Target, err)
+		return fmt.Errorf("ask leader %s of epoch %d to hand off to %s: %w", s.podName(a.Leader), a.Epoch, s.podName(a.Target), err)
 	}
 	log.FromContext(ctx).Info("Requested a handoff", "leader", a.Leader, "epoch", a.Epoch, "target", a.Target, "id", accepted.ID)
 	return nil

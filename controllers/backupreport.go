@@ -200,7 +200,7 @@ func (r *MetadataQuorumReconciler) announceRestore(s *scope) {
 			advice = ". Once BackedUp is True, set spec.restore to {}, so that the next restore takes this quorum's latest backup"
 		}
 		r.event(s.mq, nil, corev1.EventTypeNormal, eventRestored, actionFormat, "restored history %s as of %s, up to offset %d%s",
-			restored.History, restored.Time.Format(time.RFC3339), restored.Offset, advice)
+			restored.History, restored.Time.UTC().Format(time.RFC3339), restored.Offset, advice)
 	case known:
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventStartedEmpty, actionFormat, "the backup location is empty, so the quorum started empty")
 	}

@@ -3,7 +3,6 @@ package controllers
 import (
 	"fmt"
 	"slices"
-	"strconv"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -242,7 +241,7 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Finding) 
 // notReady names the first member that is not ready and caught up, or returns "".
 func notReady(o plan.Observation) string {
 	for _, m := range plan.Members(o) {
-		who := "member " + strconv.Itoa(int(m.NodeID))
+		who := "member " + plan.PodName(o.Want.Name, m.NodeID)
 		switch {
 		case m.Pod == nil:
 			return who + " has no Pod"

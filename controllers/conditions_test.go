@@ -123,7 +123,7 @@ func TestTroubleInConditions(t *testing.T) {
 		},
 		"ST-02 the leader's disk alone is full": {
 			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 1) },
-			available: "False DiskFull", ready: "leader 1: its disk", member: 1, message: "less free space than its reserve",
+			available: "False DiskFull", ready: "leader q-1: its disk", member: 1, message: "less free space than its reserve",
 		},
 		"ST-02 a follower's disk alone is full": {
 			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 2) },

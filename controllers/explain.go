@@ -58,7 +58,7 @@ func (r *MetadataQuorumReconciler) Forecast(ctx context.Context, mq *v1alpha1.Me
 		if _, known := verdicts[a]; !known {
 			verdict, err := dry.dryRun(ctx, s, a)
 			if err != nil {
-				unchecked = append(unchecked, fmt.Sprintf("could not %s: %v", plan.Describe(a), err))
+				unchecked = append(unchecked, fmt.Sprintf("could not %s: %v", plan.Describe(s.mq.Name, a), err))
 			}
 			verdicts[a] = verdict
 		}

@@ -225,7 +225,7 @@ func TestAStallLastsThroughAnElectionAndEndsWithItsCause(t *testing.T) {
 
 func TestARejectionLastsUntilTheRequestGetsAnotherVerdict(t *testing.T) {
 	resize := plan.ResizeClaim{Name: "c0"}
-	rejection := &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, request: plan.Describe(resize)}
+	rejection := &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, request: plan.Describe("q", resize)}
 	stalled := statusOf(trouble(noTrouble), plan.Step{Reason: v1alpha1.ReasonResizingStorage}, rejection)
 	for name, c := range map[string]struct {
 		change    troubleChange
@@ -234,7 +234,7 @@ func TestARejectionLastsUntilTheRequestGetsAnotherVerdict(t *testing.T) {
 		lasts     bool
 	}{
 		"it fails":                          {change: noTrouble, err: errors.New("the API server is down"), lasts: true},
-		"the operator gives up on it":       {change: noTrouble, err: staleView(resize), lasts: true},
+		"the operator gives up on it":       {change: noTrouble, err: trouble(noTrouble).staleView(resize), lasts: true},
 		"it is not sent during an election": {change: inElection(noTrouble), lasts: true},
 		"it succeeds during an election":    {change: inElection(noTrouble), succeeded: true},
 		"it is no longer needed":            {change: noTrouble},

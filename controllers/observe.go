@@ -110,6 +110,9 @@ func (s *scope) loadContent(rev *appsv1.ControllerRevision) {
 	}
 }
 
+// podName is how messages name a member.
+func (s *scope) podName(nodeID int32) string { return plan.PodName(s.mq.Name, nodeID) }
+
 func (s *scope) member(nodeID int32) (Target, bool) {
 	i := slices.IndexFunc(s.targets, func(t Target) bool { return t.NodeID == nodeID })
 	if i < 0 {

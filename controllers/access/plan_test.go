@@ -191,7 +191,7 @@ func TestSecuredWaitsForAMemberThatMissesAPoll(t *testing.T) {
 	w.pods[2].away = true
 	w.until(isSecured, tick) // it has confirmed these files
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "app", Role: v1alpha1.UserRead}}
-	if w.run(spreads); !strings.HasSuffix(w.plan.Message, "waiting for member 2") {
+	if w.run(spreads); !strings.HasSuffix(w.plan.Message, "waiting for member q-2") {
 		t.Errorf("%s: %s", w.plan.Reason, w.plan.Message)
 	}
 }
@@ -204,7 +204,7 @@ func TestDeadKubelet(t *testing.T) {
 	w.await("the Secret of billing", propagationTimeout+tick, func() bool { return w.user("billing") != nil })
 
 	w.rotate()
-	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member 2 did not load the new files") {
+	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member q-2 did not load the new files") {
 		t.Fatalf("rotateBefore must wait for a member that runs, and name it: %s", w.plan.Message)
 	}
 	w.distrust()

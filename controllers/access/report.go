@@ -74,24 +74,24 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
 	case len(tooOld) > 0:
 		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support TLS, so all connections stay in plaintext: "+
-			"set spec.image to 0.2.0 or later", named(tooOld))
+			"set spec.image to 0.2.0 or later", f.named(tooOld))
 	case len(before040) > 0 && f.confinesWrites():
 		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support the writePrefix of security.users, "+
-			"and denies those users all requests: set spec.image to 0.4.0 or later", named(before040))
+			"and denies those users all requests: set spec.image to 0.4.0 or later", f.named(before040))
 	case len(before030) > 0 && f.fieldOf030() != "":
-		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support %s: set spec.image to 0.3.0 or later", named(before030),
+		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support %s: set spec.image to 0.3.0 or later", f.named(before030),
 			f.fieldOf030())
 	case len(expired) > 0:
 		return v1alpha1.ReasonCertificateExpired,
-			fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", named(expired))
+			fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", f.named(expired))
 	case len(f.unmounted()) > 0:
-		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be restarted once to mount a Secret", named(f.unmounted()))
+		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be restarted once to mount a Secret", f.named(f.unmounted()))
 	case r.Step != f.goal():
-		return v1alpha1.ReasonMoving, fmt.Sprintf("the members are migrating from step %s to %s%s", r.Step, f.goal(), s.waiting())
+		return v1alpha1.ReasonMoving, fmt.Sprintf("the members are migrating from step %s to %s%s", r.Step, f.goal(), s.waiting(f))
 	case r.Phase != settled && !r.inGrace(f):
-		return v1alpha1.ReasonMoving, "the CA is being rotated" + s.waiting()
+		return v1alpha1.ReasonMoving, "the CA is being rotated" + s.waiting(f)
 	case s.behind || !s.majority || !given:
-		return v1alpha1.ReasonMoving, "not all members have loaded the current certificates and users" + s.waiting()
+		return v1alpha1.ReasonMoving, "not all members have loaded the current certificates and users" + s.waiting(f)
 	case r.inGrace(f):
 		return v1alpha1.ReasonNewAuthority,
 			fmt.Sprintf("Secret %s was lost, so the operator created a new CA: clients must reload ca.crt from their Secrets before "+
@@ -107,23 +107,28 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	return v1alpha1.ReasonSecured, "all listeners except probes and metrics require TLS"
 }
 
-func (s propagation) waiting() string {
+func (s propagation) waiting(f Facts) string {
 	switch {
 	case len(s.late) > 0:
-		return fmt.Sprintf("; %s did not load the new files within %s: check the kubelet, or delete the Pod", named(s.late), propagationTimeout)
+		return fmt.Sprintf("; %s did not load the new files within %s: check the kubelet, or delete the Pod", f.named(s.late), propagationTimeout)
 	case len(s.awaited) > 0:
-		return "; waiting for " + named(s.awaited)
+		return "; waiting for " + f.named(s.awaited)
 	case !s.majority:
 		return "; less than a majority of the voters responds to the operator"
 	}
 	return ""
 }
 
-func named(ids []int32) string {
-	if len(ids) == 1 {
-		return fmt.Sprint("member ", ids[0])
+// named lists members by their Pods.
+func (f Facts) named(ids []int32) string {
+	var pods []string
+	for _, id := range ids[:min(len(ids), listedMax)] {
+		pods = append(pods, fmt.Sprintf("%s-%d", f.Quorum, id))
 	}
-	text := "members " + strings.ReplaceAll(strings.Trim(fmt.Sprint(ids[:min(len(ids), listedMax)]), "[]"), " ", ", ")
+	if len(ids) == 1 {
+		return "member " + pods[0]
+	}
+	text := "members " + strings.Join(pods, ", ")
 	if len(ids) > listedMax {
 		text += fmt.Sprintf(" and %d more", len(ids)-listedMax)
 	}

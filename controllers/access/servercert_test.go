@@ -81,7 +81,7 @@ func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
 		"a write prefix on an old image": {func(w *world) {
 			w.pods[1].before040 = true
 			w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserAppend, WritePrefix: new("billing/")}}
-		}, v1alpha1.ReasonImageTooOld, "member 1 does not support the writePrefix"},
+		}, v1alpha1.ReasonImageTooOld, "member q-1 does not support the writePrefix"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := secured(t)

@@ -104,7 +104,7 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 	}
 	e := &explanation{Name: mq.Name, namespace: mq.Namespace, Reason: step.Reason, Message: step.Message, Stalled: step.Stalled, Next: []string{}}
 	for _, a := range step.Actions {
-		e.Next = append(e.Next, plan.Describe(a))
+		e.Next = append(e.Next, plan.Describe(mq.Name, a))
 	}
 	for _, p := range seen.Pods {
 		if !p.Terminating && plan.Outdated(seen, p) {

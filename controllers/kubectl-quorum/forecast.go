@@ -143,7 +143,7 @@ func forecastOf(mq *v1alpha1.MetadataQuorum, p plan.Forecast) *forecast {
 	described := func(actions []plan.Action) []string {
 		lines := []string{}
 		for _, a := range actions {
-			if line := plan.Describe(a); !slices.Contains(lines, line) {
+			if line := plan.Describe(mq.Name, a); !slices.Contains(lines, line) {
 				lines = append(lines, line)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
@@ -51,7 +52,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod) 
 	}
 	fmt.Fprintln(w, headline(mq))
 	if l := s.Leader; l != nil {
-		fmt.Fprintf(w, "Member %d leads epoch %d, and %d voters confirm it.", l.NodeID, l.Epoch, l.ConfirmedBy)
+		fmt.Fprintf(w, "%s leads epoch %d, and %d voters confirm it.", plan.PodName(mq.Name, l.NodeID), l.Epoch, l.ConfirmedBy)
 		if s.Quorum != nil {
 			fmt.Fprintf(w, " The high watermark is %d.", s.Quorum.HighWatermark)
 		}

@@ -236,7 +236,7 @@ var advice = []struct {
 		a.followAdvice(match[0])
 		return true
 	}},
-	{regexp.MustCompile(`(?:restarting (?:member |orders-)(\d+) would lose its data; delete its Pod yourself)`), func(a *accident, match []string) bool {
+	{regexp.MustCompile(`restarting member orders-(\d+) would lose its data; delete its Pod yourself`), func(a *accident, match []string) bool {
 		var id int32
 		_, err := fmt.Sscan(match[1], &id)
 		a.kill(id)

@@ -16,7 +16,7 @@ import (
 //sumtype:decl
 type Action interface {
 	// traits returns how the action affects the quorum, and a description for users.
-	traits() (impact, string)
+	traits(quorum string) (impact, string)
 }
 
 // Actions on the identity record.

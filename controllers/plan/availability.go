@@ -13,7 +13,7 @@ func Outage(o Observation) Finding {
 		return f
 	}
 	if why := Fault(o, o.View.Leader); why != "" { // it has not handed off yet, or all disks are full
-		return Finding{Reason: v1alpha1.ReasonDiskFull, Message: fmt.Sprintf("leader %d: %s", o.View.Leader, why)}
+		return Finding{Reason: v1alpha1.ReasonDiskFull, Message: fmt.Sprintf("leader %s: %s", o.podName(o.View.Leader), why)}
 	}
 	return Finding{}
 }

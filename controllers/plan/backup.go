@@ -51,13 +51,13 @@ type (
 	}
 )
 
-func (ApplyBackupAccount) traits() (impact, string) {
+func (ApplyBackupAccount) traits(string) (impact, string) {
 	return optional, "write the backup's ServiceAccount"
 }
 
-func (CreateBackupPod) traits() (impact, string) { return optional, "create the backup's Pod" }
+func (CreateBackupPod) traits(string) (impact, string) { return optional, "create the backup's Pod" }
 
-func (DeleteBackupPod) traits() (impact, string) { return optional, "delete the backup's Pod" }
+func (DeleteBackupPod) traits(string) (impact, string) { return optional, "delete the backup's Pod" }
 
 // BackupPodName returns the name of the backup's Pod, which is also the name of its ServiceAccount.
 func BackupPodName(quorum string) string { return quorum + "-backup" }

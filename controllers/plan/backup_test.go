@@ -53,7 +53,7 @@ func TestBackupPod(t *testing.T) {
 			with := Next(o)
 			o.Backup = Backup{}
 			without := Next(o)
-			extra := slices.DeleteFunc(slices.Clone(with.Actions), func(a Action) bool { return !strings.Contains(Describe(a), "backup's") })
+			extra := slices.DeleteFunc(slices.Clone(with.Actions), func(a Action) bool { return !strings.Contains(Describe("orders", a), "backup's") })
 			if !slices.Equal(extra, test.want) {
 				t.Errorf("got %v, want %v", extra, test.want)
 			}

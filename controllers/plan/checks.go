@@ -68,7 +68,7 @@ func recheck(o Observation, out Outcome) Finding {
 // recheckRequest knows the answer once the request has been sent again and has got a verdict, or is no longer needed.
 func recheckRequest(o Observation, out Outcome) Finding {
 	succeeded := func(sent attempt) bool {
-		return sent.result == Succeeded && Describe(sent.action) == out.Earlier.Request
+		return sent.result == Succeeded && Describe(o.Want.Name, sent.action) == out.Earlier.Request
 	}
 	if slices.ContainsFunc(out.Results.earlier, succeeded) {
 		return Finding{}

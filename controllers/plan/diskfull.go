@@ -45,7 +45,7 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	return remove(o, *next, v1alpha1.ReasonReplacingBroken,
-		fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
+		fmt.Sprintf("restarting voter %s: its disk is full, and no majority of the voters can append", o.podName(next.id)), false)
 }
 
 // revisionUsable reports whether the wanted revision is valid and stored, and has broken no member.

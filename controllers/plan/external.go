@@ -40,15 +40,15 @@ type (
 	}
 )
 
-func (a ApplyExternal) traits() (impact, string) {
+func (a ApplyExternal) traits(string) (impact, string) {
 	return optional, fmt.Sprintf("create or update %s %s", a.Kind, a.Name)
 }
 
-func (a DeleteExternal) traits() (impact, string) {
+func (a DeleteExternal) traits(string) (impact, string) {
 	return optional, fmt.Sprintf("delete %s %s", a.Kind, a.Name)
 }
 
-func (a PublishAddresses) traits() (impact, string) {
+func (a PublishAddresses) traits(string) (impact, string) {
 	return optional, "publish the external addresses to Pod " + a.Pod
 }
 

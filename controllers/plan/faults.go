@@ -220,7 +220,7 @@ func NoMajority(o Observation) Finding {
 		switch {
 		case why != "":
 			reason = cmp.Or(reason, why)
-			faults = append(faults, fmt.Sprintf("voter %d: %s", m.id, text))
+			faults = append(faults, fmt.Sprintf("voter %s: %s", o.podName(m.id), text))
 		case m.pod != nil && m.pod.Running && !o.emptied(m.id):
 			able++
 		}

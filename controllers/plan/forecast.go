@@ -128,7 +128,7 @@ func (c *simulation) execute(step Step, f *Forecast, check func(Action) Finding)
 			continue
 		}
 		if !c.apply(a) {
-			f.Reason, f.Message, f.Incomplete = step.Reason, Describe(a), true
+			f.Reason, f.Message, f.Incomplete = step.Reason, Describe(c.o.Want.Name, a), true
 			break
 		}
 		f.record(a, c)

@@ -137,7 +137,7 @@ func TestForecasts(t *testing.T) {
 		},
 		"another VolumeAttributesClass": {
 			o:    build(1, 0, volumes, want(func(w *Want) { w.AttributesClass = "fast" })),
-			want: summary{Reason: done, Claims: Describe(ModifyClaim{Name: "c0", Class: "fast"})},
+			want: summary{Reason: done, Claims: Describe("orders", ModifyClaim{Name: "c0", Class: "fast"})},
 		},
 		"hibernation": {
 			o: build(3, 0, want(func(w *Want) { w.Hibernated = true })), want: summary{Reason: v1alpha1.ReasonHibernated, Stopped: []int32{0, 1, 2}},
@@ -146,7 +146,7 @@ func TestForecasts(t *testing.T) {
 		"a pause": {o: quiet(upgrade(), want(func(w *Want) { w.Paused = true })), want: summary{Reason: v1alpha1.ReasonPaused}},
 		"a new quorum": {
 			o:    empty(want(func(w *Want) { w.Voters = 1 })),
-			want: summary{Reason: done, Started: []int32{0}, Claims: "create PVC " + claimName("orders", "u-orders", 0, 0) + " for member 0"},
+			want: summary{Reason: done, Started: []int32{0}, Claims: "create PVC " + claimName("orders", "u-orders", 0, 0) + " for member orders-0"},
 		},
 		"a corrected spec": {
 			o:    build(3, 0, upgrade(), oldStored, waiting("ImagePullBackOff", 2), lagging(time.Hour, 2)),
@@ -175,7 +175,7 @@ func TestForecasts(t *testing.T) {
 		})
 		var claims []string
 		for _, a := range f.Claims {
-			claims = append(claims, Describe(a))
+			claims = append(claims, Describe("orders", a))
 		}
 		got := summary{
 			Reason: f.Reason, Stalls: f.Stalls, LeaderMoves: f.LeaderMoves, Restarted: f.Restarted, Started: f.Started, Stopped: f.Stopped,

@@ -91,10 +91,10 @@ func gateLeader(o Observation) Finding {
 	case o.Now.Sub(v.At) > MaxViewAge:
 		return Finding{Reason: v1alpha1.ReasonViewStale, Message: "member status is stale; refreshing", Unknown: true}
 	case int(v.ConfirmedBy) < majority(o):
-		return electing(v1alpha1.ReasonLeaderNotConfirmed, "%d of %d voters confirm leader %d in epoch %d, %d needed",
-			v.ConfirmedBy, len(v.Voters), v.Leader, v.Epoch, majority(o))
+		return electing(v1alpha1.ReasonLeaderNotConfirmed, "%d of %d voters confirm leader %s in epoch %d, %d needed",
+			v.ConfirmedBy, len(v.Voters), o.podName(v.Leader), v.Epoch, majority(o))
 	case !v.Committed:
-		return electing(v1alpha1.ReasonLeaderNotCommitting, "leader %d has not committed in epoch %d yet", v.Leader, v.Epoch)
+		return electing(v1alpha1.ReasonLeaderNotCommitting, "leader %s has not committed in epoch %d yet", o.podName(v.Leader), v.Epoch)
 	}
 	return Finding{}
 }
@@ -103,14 +103,17 @@ func gateLeader(o Observation) Finding {
 // running.
 func gateOneAtATime(o Observation, among []member) Finding {
 	if o.handoffRunning() {
-		return Finding{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing off to member %d", o.Handoff.From, o.Handoff.To)}
+		return o.handingOff()
 	}
 	for _, m := range among {
 		switch p := m.pod; {
 		case p == nil && m.claim != nil && m.claim.Deleting:
-			return Finding{Reason: v1alpha1.ReasonClaimDeleting, Message: fmt.Sprintf("member %d is waiting for the deletion of PVC %s", m.id, m.claim.Name)}
+			return Finding{
+				Reason:  v1alpha1.ReasonClaimDeleting,
+				Message: fmt.Sprintf("member %s is waiting for the deletion of PVC %s", o.podName(m.id), m.claim.Name),
+			}
 		case p == nil:
-			return Finding{Reason: v1alpha1.ReasonCreatingMembers, Message: fmt.Sprintf("member %d has no Pod yet", m.id)}
+			return Finding{Reason: v1alpha1.ReasonCreatingMembers, Message: fmt.Sprintf("member %s has no Pod yet", o.podName(m.id))}
 		case o.onLostNode(p):
 			return p.stuckTerminating()
 		case p.Terminating:
@@ -120,6 +123,12 @@ func gateOneAtATime(o Observation, among []member) Finding {
 		}
 	}
 	return Finding{}
+}
+
+// handingOff is the wait for a running handoff.
+func (o Observation) handingOff() Finding {
+	from, to := o.podName(o.Handoff.From), o.podName(o.Handoff.To)
+	return Finding{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %s is handing off to member %s", from, to)}
 }
 
 func (p *Pod) stuckTerminating() Finding {
@@ -249,7 +258,7 @@ func settled(o Observation, m member) Finding {
 		}
 		return Finding{
 			Subject: subject, Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout,
-			Message: fmt.Sprintf("member %d has not caught up with the leader yet", m.id),
+			Message: fmt.Sprintf("member %s has not caught up with the leader yet", o.podName(m.id)),
 		}
 	}
 	// The member has been ready for its uptime minus the time that it took to become ready. ReadySince and
@@ -257,8 +266,8 @@ func settled(o Observation, m member) Finding {
 	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 {
 		return Finding{
 			Subject: subject, Reason: v1alpha1.ReasonSettling, Again: left,
-			Message: fmt.Sprintf("member %d has been ready and caught up for less than %s (rollout.minReadySeconds); the wait ends at %s",
-				m.id, o.Want.MinReady, clock(p.ReadySince.Add(o.Want.MinReady))),
+			Message: fmt.Sprintf("member %s has been ready and caught up for less than %s (rollout.minReadySeconds); the wait ends at %s",
+				o.podName(m.id), o.Want.MinReady, clock(p.ReadySince.Add(o.Want.MinReady))),
 		}
 	}
 	return Finding{}
@@ -266,18 +275,18 @@ func settled(o Observation, m member) Finding {
 
 // gateClaim requires that the member's disk survives the deletion of its Pod. A PVC that is being
 // deleted disappears with the Pod.
-func gateClaim(_ Observation, m member) Finding {
+func gateClaim(o Observation, m member) Finding {
 	switch {
 	case m.claim == nil:
 		return Finding{
 			Subject: checkClaim.about(m.id), Reason: v1alpha1.ReasonClaimDeleting, Stalled: true,
-			Message: fmt.Sprintf("the PVC of member %d is gone, so restarting its Pod would lose its data", m.id),
+			Message: fmt.Sprintf("the PVC of member %s is gone, so restarting its Pod would lose its data", o.podName(m.id)),
 		}
 	case m.claim.Deleting:
 		return Finding{
 			Subject: checkClaim.about(m.id), Reason: v1alpha1.ReasonClaimDeleting, Stalled: true,
-			Message: fmt.Sprintf("PVC %s is being deleted, so restarting member %d would lose its data; "+
-				"delete its Pod yourself if you intend that", m.claim.Name, m.id),
+			Message: fmt.Sprintf("PVC %s is being deleted, so restarting member %s would lose its data; "+
+				"delete its Pod yourself if you intend that", m.claim.Name, o.podName(m.id)),
 		}
 	}
 	return Finding{}
@@ -305,7 +314,7 @@ func gateQuorum(o Observation, m member) Finding {
 	if good >= need {
 		return Finding{}
 	}
-	stake := fmt.Sprintf("without voter %d, %d of %d voters would be caught up, %d needed", m.id, good, size, need)
+	stake := fmt.Sprintf("without voter %s, %d of %d voters would be caught up, %d needed", o.podName(m.id), good, size, need)
 	if r := unhealthyVoter(o, m.id); r.Reason != "" { // report the cause first
 		r.Message = fmt.Sprintf("%s. Until then no other voter is restarted: %s", r.Message, stake)
 		return r

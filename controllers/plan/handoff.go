@@ -16,17 +16,17 @@ import (
 func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
 	if len(heirs) == 0 {
-		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d cannot hand off yet: no updated voter is caught up and resolvable in DNS", m.id)
+		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %s cannot hand off yet: no updated voter is caught up and resolvable in DNS", o.podName(m.id))
 	}
 	memory := Remember(o) // include a failed handoff that the status does not record yet
 	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
-		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d failed%s; retrying at %s. To retry now, run: %s",
-			m.id, handoffReason(o), clock(o.Now.Add(left)), o.handoffCommand())
+		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %s failed%s; retrying at %s. To retry now, run: %s",
+			o.podName(m.id), handoffReason(o), clock(o.Now.Add(left)), o.handoffCommand())
 		s.RequeueAfter = left
 		return s, ok
 	}
 	h := handOffTo(o, heirs)
-	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d is handing off to member %d in epoch %d", m.id, h.Target, h.Epoch), h)
+	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %s is handing off to member %s in epoch %d", o.podName(m.id), o.podName(h.Target), h.Epoch), h)
 }
 
 func (o Observation) handoffCommand() string {

@@ -19,7 +19,7 @@ type PodRef struct {
 	UID  types.UID
 }
 
-func (StopMembers) traits() (impact, string) { return disruptive, "stop all members" }
+func (StopMembers) traits(string) (impact, string) { return disruptive, "stop all members" }
 
 // hibernationRules replace the usual rules while the quorum hibernates. A new quorum still gets its
 // formatted PVCs. No rule is needed to resume: missingPods recreates the Pods.

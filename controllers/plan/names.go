@@ -16,6 +16,9 @@ func IdentityName(quorum string) string { return quorum + "-identity" }
 // PodName returns the name of a member's Pod, which is also its host name.
 func PodName(quorum string, nodeID int32) string { return fmt.Sprintf("%s-%d", quorum, nodeID) }
 
+// podName is how messages name a member, whether or not its Pod exists.
+func (o Observation) podName(nodeID int32) string { return PodName(o.Want.Name, nodeID) }
+
 // FormatPodName returns the name of the Pod that formats a member's PVC.
 func FormatPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-format", quorum, nodeID)

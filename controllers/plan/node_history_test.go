@@ -116,7 +116,7 @@ func (h rotation) changeNodes() {
 	}
 }
 
-var announcedEnd = regexp.MustCompile(`(?:replaces PVC \S+|can start|continues|retrying) at (\d\d:\d\d:\d\d UTC)`)
+var announcedEnd = regexp.MustCompile(`(?:replaces PVC \S+|can start|continues|retrying) at ([\d-]+T[\d:]+Z)`)
 
 // followMessages reconciles until the quorum is up to date. Its user acts on each message, or waits for the time in it.
 func (h rotation) followMessages() {

@@ -358,10 +358,11 @@ func SpreadAdvice(o Observation) string {
 	enough := fmt.Sprintf("There are enough %ss to avoid that.", c.kind)
 	for _, m := range slices.Backward(c.voters) {
 		if !m.claim.Immovable {
-			return fmt.Sprintf("%s To move voter %d, run: %s", enough, m.id, shellquote.Command("kubectl delete pod -n %s %s", o.Want.Namespace, m.pod.Name))
+			return fmt.Sprintf("%s To move voter %s, run: %s", enough, m.pod.Name,
+				shellquote.Command("kubectl delete pod -n %s %s", o.Want.Namespace, m.pod.Name))
 		}
 	}
 	m := c.voters[len(c.voters)-1]
-	return fmt.Sprintf("%s The volume of voter %d cannot follow it to a free %s, so replace PVC %s. %s", enough, m.id, c.kind, m.claim.Name,
+	return fmt.Sprintf("%s The volume of voter %s cannot follow it to a free %s, so replace PVC %s. %s", enough, o.podName(m.id), c.kind, m.claim.Name,
 		o.howToReplace(m.claim))
 }

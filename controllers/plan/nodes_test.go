@@ -109,18 +109,18 @@ func TestAWaitSaysWhenItEndsAndHowToEndIt(t *testing.T) {
 		o    Observation
 		says []string
 	}{
-		"a deleted node":                             {quiet(gone, unscheduled(2)), []string{"node n1", "12:04:00 UTC", deletion}},
-		"soon after a replacement":                   {quiet(gone, unscheduled(2), replacedEarlier(time.Minute, 0)), []string{"12:09:00 UTC", deletion}},
+		"a deleted node":                             {quiet(gone, unscheduled(2)), []string{"node n1", "2026-11-30T12:04:00Z", deletion}},
+		"soon after a replacement":                   {quiet(gone, unscheduled(2), replacedEarlier(time.Minute, 0)), []string{"2026-11-30T12:09:00Z", deletion}},
 		"while another PVC is being deleted":         {quiet(gone, unscheduled(2), deletingClaim(0)), []string{"Bring that node back", deletion}},
-		"a disk that fails twice":                    {quiet(newDisk(2), replacedEarlier(time.Minute, 2)), []string{"12:59:00 UTC", deletion}},
+		"a disk that fails twice":                    {quiet(newDisk(2), replacedEarlier(time.Minute, 2)), []string{"2026-11-30T12:59:00Z", deletion}},
 		"a taint":                                    {quiet(upgrade(0, 1, 1000, 1001), tainted(false, 2)), []string{"kubectl taint node n1 batch:NoSchedule-", deletion}},
 		"a drained voter that an exchange waits for": {quiet(cordoned(2), unscheduled(2), deletingClaim(0)), []string{"Keep PVC c2", "kubectl uncordon n1"}},
 		"disk pressure":                              {quiet(upgrade(0, 1, 1000, 1001), tainted(true, 2)), []string{"batch:NoSchedule", "has recovered"}},
 		"unstable leadership": {
-			quiet(upgrade(1000), memory(func(m *Memory) { m.LeaderChanges, m.LastLeaderChange = 4, now })), []string{"12:05:00 UTC", "the image"},
+			quiet(upgrade(1000), memory(func(m *Memory) { m.LeaderChanges, m.LastLeaderChange = 4, now })), []string{"2026-11-30T12:05:00Z", "the image"},
 		},
 		"a failed handoff": {
-			quiet(upgrade(1000, 0, 2), memory(func(m *Memory) { m.HandoffFailures, m.LastHandoffEnd = 2, now })), []string{"12:00:20 UTC", "quorum handoff"},
+			quiet(upgrade(1000, 0, 2), memory(func(m *Memory) { m.HandoffFailures, m.LastHandoffEnd = 2, now })), []string{"2026-11-30T12:00:20Z", "quorum handoff"},
 		},
 	} {
 		message := Next(c.o).Message
@@ -267,7 +267,7 @@ func TestSpreadAdvice(t *testing.T) {
 		o    Observation
 		want string
 	}{
-		"a free node":                {o: quiet(namespace, together, spare), want: "To move voter 2, run: kubectl delete pod -n shop orders-2"},
+		"a free node":                {o: quiet(namespace, together, spare), want: "To move voter orders-2, run: kubectl delete pod -n shop orders-2"},
 		"one volume can follow":      {o: quiet(namespace, together, spare, immovable(2)), want: "kubectl delete pod -n shop orders-1"},
 		"no volume can follow":       {o: quiet(namespace, together, spare, immovable(1, 2)), want: "kubectl delete pvc -n shop c2 --wait=false"},
 		"two nodes":                  {o: quiet(together, nodes(Node{Name: "a"}, Node{Name: "node-0"}))},
@@ -277,9 +277,9 @@ func TestSpreadAdvice(t *testing.T) {
 		"a rolling update is due":    {o: quiet(together, spare, upgrade(0))},
 		"a voter is being exchanged": {o: quiet(together, spare, deletingClaim(0))},
 		"a voter is down":            {o: build(5, 0, on("a", 0, 1, 2), spare, lagging(time.Minute, 4))},
-		"five voters on three nodes": {o: build(5, 0, on("a", 0, 1, 2), nodes(Node{Name: "node-3"})), want: "To move voter 2"},
+		"five voters on three nodes": {o: build(5, 0, on("a", 0, 1, 2), nodes(Node{Name: "node-3"})), want: "To move voter orders-2"},
 		"a free zone": {
-			o: quiet(on(""), inZone("x", 0, 1), inZone("y", 2), nodes(Node{Name: "b", Zone: "z"})), want: "enough zones to avoid that. To move voter 1",
+			o: quiet(on(""), inZone("x", 0, 1), inZone("y", 2), nodes(Node{Name: "b", Zone: "z"})), want: "enough zones to avoid that. To move voter orders-1",
 		},
 		"two zones": {o: quiet(on(""), inZone("x", 0, 1), inZone("y", 2), nodes(Node{Name: "b", Zone: "y"}, Node{Name: "c"}))},
 	} {

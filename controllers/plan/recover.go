@@ -57,6 +57,7 @@ type Verdict struct {
 	Claim     string
 	Lost      []int32 // voters whose disks are gone
 	AtLeast   int64   // the minimum number of committed offsets that the recovery loses
+	Pod       string  // of the member whose log is kept
 	Unheard   string  // observers that have disks but do not respond
 	BackupEnd int64   // all records before this offset are in the backup
 	Why       string
@@ -72,7 +73,7 @@ func Judge(o Observation) Verdict {
 		case !o.diskThere(m):
 			v.Lost = append(v.Lost, m.id)
 		case !answers:
-			silent = append(silent, fmt.Sprintf("%d (PVC %s)", m.id, m.claim.Name))
+			silent = append(silent, fmt.Sprintf("%s (PVC %s)", o.podName(m.id), m.claim.Name))
 		}
 	}
 	if len(silent) > 0 {
@@ -91,12 +92,12 @@ func Judge(o Observation) Verdict {
 			unfit = append(unfit, s)
 			continue
 		case s.Epoch == 0 && s.End > 0:
-			v.Why = fmt.Sprintf("member %d runs a release that does not report the epoch of its last record: "+
-				"set spec.image to the operator's image, then delete Pod %s to restart it with that image", s.NodeID, o.pod(s.NodeID).Name)
+			v.Why = fmt.Sprintf("member %s runs a release that does not report the epoch of its last record: "+
+				"set spec.image to the operator's image, then delete Pod %s to restart it with that image", o.podName(s.NodeID), o.pod(s.NodeID).Name)
 			return v
 		}
 		if v.Claim == "" || o.better(s, v.Kept) {
-			v.Kept, v.Claim = s, m.Name
+			v.Kept, v.Pod, v.Claim = s, o.podName(s.NodeID), m.Name
 		}
 	}
 	if i := slices.IndexFunc(unfit, func(s Survivor) bool { return s.Epoch == 0 && s.End > 0 || s.compare(v.Kept) > 0 }); i >= 0 {
@@ -133,7 +134,7 @@ func (o Observation) howToSave(s Survivor) string {
 		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to " +
 			"Retain; docs/backup.md has all steps"
 	}
-	return fmt.Sprintf("member %d may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", s.NodeID,
+	return fmt.Sprintf("member %s may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", o.podName(s.NodeID),
 		s.End, c.Name, keep, o.pod(s.NodeID).Name)
 }
 
@@ -143,7 +144,7 @@ func unheardObservers(o Observation) string {
 	var names []string
 	for _, m := range observerMembers(o) {
 		if o.diskThere(m) && !slices.ContainsFunc(o.Survivors, func(s Survivor) bool { return s.NodeID == m.id }) {
-			names = append(names, fmt.Sprintf("%d (PVC %s)", m.id, m.claim.Name))
+			names = append(names, fmt.Sprintf("%s (PVC %s)", o.podName(m.id), m.claim.Name))
 		}
 	}
 	return list(names)
@@ -183,7 +184,8 @@ func (v Verdict) Sentence() string {
 	if v.Unheard != "" {
 		lost += ". These observers do not respond and may have more records, so start them first if you can: " + v.Unheard
 	}
-	return fmt.Sprintf("the log of member %d would be kept, up to offset %d in epoch %d; %s", v.Kept.NodeID, v.Kept.End, v.Kept.Epoch, lost+v.backupAdvice())
+	return fmt.Sprintf("the log of member %s would be kept, up to offset %d in epoch %d; %s",
+		v.Pod, v.Kept.End, v.Kept.Epoch, lost+v.backupAdvice())
 }
 
 // recovering returns the PVC with the recovery mark, or nil if no recovery is in progress.
@@ -243,7 +245,7 @@ func nextRecoveryStep(o Observation) (Step, bool) {
 		}
 	}
 	c := o.claim(v.Claim)
-	return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict %s is accepted: member %d will continue as the only voter", v.ID, v.Kept.NodeID),
+	return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict %s is accepted: member %s will continue as the only voter", v.ID, o.podName(v.Kept.NodeID)),
 		MarkRecovery{c.Name, c.UID, &Recovery{Request: o.Request.UID, Verdict: v.ID, NodeID: v.NodeID, Away: away}})
 }
 
@@ -315,7 +317,8 @@ func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 		}
 		back = true
 		if c.Parked {
-			return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the disk of voter %d is back; using PVC %s again", id, c.Name), UnparkClaim{c.Name, c.UID, id})
+			return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the disk of voter %s is back; using PVC %s again", o.podName(id), c.Name),
+				UnparkClaim{c.Name, c.UID, id})
 		}
 	}
 	switch {
@@ -347,7 +350,7 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		if p.Terminating {
 			return wait(v1alpha1.ReasonRecovering, "waiting for Pod %s to terminate", p.Name)
 		}
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("stopping member %d, whose log is kept", p.NodeID), DeletePod{p.Name, p.UID, p.NodeID})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("stopping member %s, whose log is kept", o.podName(p.NodeID)), DeletePod{p.Name, p.UID, p.NodeID})
 	}
 	i := slices.IndexFunc(o.RecoverPods, func(p FormatPod) bool { return p.ClaimUID == c.UID })
 	if i < 0 {
@@ -365,7 +368,7 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 	case p.Phase == corev1.PodSucceeded:
 		done := *r
 		done.Done = true
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %d continues as the only voter", r.NodeID), MarkRecovery{c.Name, c.UID, &done})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %s continues as the only voter", o.podName(r.NodeID)), MarkRecovery{c.Name, c.UID, &done})
 	case p.Phase == corev1.PodFailed:
 		s, ok := stallFor(checkMember.about(c.NodeID), v1alpha1.ReasonRecovering, "Pod %s could not convert the disk%s; retrying. kubectl logs shows why. "+
 			"To get a new verdict, remove spec.acceptedVerdict", p.Name, parenthesis(p.ErrorCode, o.describeProblem(p.Problem, p.Detail, p.Claim)))
@@ -428,11 +431,11 @@ func afterRecovery(o Observation, c *Claim, led bool) (Step, bool) {
 	}
 	switch {
 	case !led:
-		return wait(v1alpha1.ReasonRecovering, "voter %d is the only one now; waiting until it leads", c.NodeID)
+		return wait(v1alpha1.ReasonRecovering, "voter %s is the only one now; waiting until it leads", o.podName(c.NodeID))
 	case o.Request == nil || o.Request.Complete:
 		return do(v1alpha1.ReasonRecovering, "the quorum is recovered; adding voters", MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
-	return wait(v1alpha1.ReasonRecovering, "voter %d leads alone", c.NodeID)
+	return wait(v1alpha1.ReasonRecovering, "voter %s leads alone", o.podName(c.NodeID))
 }
 
 // Answer returns the status of a QuorumRecovery: whether it is complete, a reason and message, and the
@@ -442,7 +445,7 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 	led := gateLeader(o).Reason == ""
 	switch {
 	case c != nil && c.Recovery.Done && led:
-		return true, v1alpha1.ReasonRecovered, fmt.Sprintf("voter %d leads; the quorum grows to %d voters by itself", c.NodeID, o.wantedVoters()), v
+		return true, v1alpha1.ReasonRecovered, fmt.Sprintf("voter %s leads; the quorum grows to %d voters by itself", o.podName(c.NodeID), o.wantedVoters()), v
 	case c != nil:
 		return false, v1alpha1.ReasonRecovering, step.Message, v
 	case led:

@@ -141,16 +141,16 @@ func TestVerdict(t *testing.T) {
 		says string
 	}{
 		{"a voter's log, if an observer's is no better", mostLost(), "dir-2:7:100", 2, 0, "only the lost voters had may be lost"},
-		{"an observer's log, if that is better", mostLost(survivors(Survivor{2, dir(2), 7, 90}, Survivor{1000, dir(1000), 7, 100})), "dir-1000:7:100", 0, 0, "member 1000"},
+		{"an observer's log, if that is better", mostLost(survivors(Survivor{2, dir(2), 7, 90}, Survivor{1000, dir(1000), 7, 100})), "dir-1000:7:100", 0, 0, "member orders-1000"},
 		{"a later epoch goes before a longer log", mostLost(survivors(Survivor{2, dir(2), 7, 100}, Survivor{1000, dir(1000), 8, 90})), "dir-1000:8:90", 0, 0, ""},
 		{"what was committed is known", mostLost(func(o *Observation) { o.Memory.Committed.Epoch, o.Memory.Committed.Offset = 7, 130 }), "dir-2:7:100", 2, 30, "at least 30 committed offsets"},
 		{"a release that doesn't tell", mostLost(survivors(Survivor{2, dir(2), 0, 100})), "", 0, 0, "set spec.image"},
 		{"an observer that is silent is named", mostLost(survivors(Survivor{2, dir(2), 7, 90})), "dir-2:7:90", 2, 0, "1000 (PVC c1000)"},
 		{"only silent observers are left", mostLost(noClaim(2), noPod(2, 1000, 1001), survivors()), "", 0, 0, "start the observers"},
-		{"the best log is on a claim that goes", mostLost(deletingClaim(2), survivors(Survivor{2, dir(2), 7, 100}, Survivor{1000, dir(1000), 7, 60})), "", 0, 0, "member 2 may have the best log, up to offset 100, but its PVC c2 is being deleted"},
+		{"the best log is on a claim that goes", mostLost(deletingClaim(2), survivors(Survivor{2, dir(2), 7, 100}, Survivor{1000, dir(1000), 7, 60})), "", 0, 0, "member orders-2 may have the best log, up to offset 100, but its PVC c2 is being deleted"},
 		{"the only one is", mostLost(deletingClaim(2), noClaim(1000, 1001), noPod(1000, 1001), survivors(Survivor{2, dir(2), 7, 100})), "", 0, 0, "Retain"},
 		{"the best log is set aside", mostLost(claims(func(c *Claim) { c.Parked = true }, 1000), survivors(Survivor{2, dir(2), 7, 90}, Survivor{1000, dir(1000), 7, 100})), "", 0, 0, "pvc c1000 kraft-operator.io/parked-"},
-		{"another log is as good as the one that goes", mostLost(deletingClaim(2)), "dir-1000:7:100", 0, 0, "member 1000"},
+		{"another log is as good as the one that goes", mostLost(deletingClaim(2)), "dir-1000:7:100", 0, 0, "member orders-1000"},
 		{"nothing is left", mostLost(noClaim(2, 1000, 1001), noPod(2, 1000, 1001), survivors()), "", 0, 0, "only a backup helps"},
 	} {
 		v := Judge(test.o)
@@ -179,8 +179,8 @@ func TestALostMajorityWarnsOfADiskThatGoesWithItsPod(t *testing.T) {
 
 func TestARequestIsToldWhatItHasAccepted(t *testing.T) {
 	for _, test := range []struct{ accepted, reason, begins string }{
-		{"", v1alpha1.ReasonNotAccepted, "The log of member 2"},
-		{"ID", v1alpha1.ReasonNotAccepted, `spec.acceptedVerdict is "ID", which is not the current verdict. The log of member 2`},
+		{"", v1alpha1.ReasonNotAccepted, "The log of member orders-2"},
+		{"ID", v1alpha1.ReasonNotAccepted, `spec.acceptedVerdict is "ID", which is not the current verdict. The log of member orders-2`},
 		{"dir-2:7:100", v1alpha1.ReasonRecovering, "the verdict dir-2:7:100 is accepted"},
 	} {
 		o := mostLost(requested(test.accepted))

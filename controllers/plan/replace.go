@@ -116,9 +116,9 @@ func (o Observation) cooldown(m member) Finding {
 	if claimDeleted && whole {
 		return Finding{}
 	}
-	reason, cause := v1alpha1.ReasonVoterLost, fmt.Sprintf("voter %d lost its disk", m.id)
+	reason, cause := v1alpha1.ReasonVoterLost, fmt.Sprintf("voter %s lost its disk", o.podName(m.id))
 	if o.loss(m) == diskKept {
-		reason, cause = v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is being deleted", m.id)
+		reason, cause = v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %s is being deleted", o.podName(m.id))
 	}
 	next := "The next replacement can start at " + clock(end)
 	switch {
@@ -136,7 +136,7 @@ func (o Observation) cooldown(m member) Finding {
 		}
 	}
 	last := o.Identity.Replacements[len(o.Identity.Replacements)-1]
-	return Finding{Reason: reason, Message: fmt.Sprintf("%s, and voter %d was replaced at %s. %s", cause, last.NodeID, clock(last.At), next)}
+	return Finding{Reason: reason, Message: fmt.Sprintf("%s, and voter %s was replaced at %s. %s", cause, o.podName(last.NodeID), clock(last.At), next)}
 }
 
 // wholeWithout reports whether the last replacement is complete, and all voters but m contribute. There must be an
@@ -154,8 +154,8 @@ func (o Observation) neverVoted(c *Claim) bool {
 	return c.FormattedFor == "" && !isInitial(o.Identity.Voters, *c)
 }
 
-// clock formats the end of a wait for a message. The status stores whole seconds, so the text stays the same.
-func clock(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }
+// clock formats a time for a message, as the API does. The status stores whole seconds, so the text stays the same.
+func clock(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // gateReplace is open when a voter's disk may be removed from the voter set.
 func gateReplace(o Observation, m member) Finding {
@@ -194,8 +194,8 @@ func (o Observation) suspectRevision(m member) Finding {
 		return Finding{}
 	}
 	return Finding{Subject: checkMember.about(m.id), Reason: errorCodeReason(m.pod.ErrorCode), Stalled: true, Message: fmt.Sprintf(
-		"voter %d exits with %s, but %s, so the image may be at fault. Go back to an image that worked, "+
-			"unless PVC %s is corrupt. %s", m.id, m.pod.ErrorCode, why, m.claim.Name, o.howToReplace(m.claim))}
+		"voter %s exits with %s, but %s, so the image may be at fault. Go back to an image that worked, "+
+			"unless PVC %s is corrupt. %s", o.podName(m.id), m.pod.ErrorCode, why, m.claim.Name, o.howToReplace(m.claim))}
 }
 
 // maxReplacements is how many replacements the identity record keeps.
@@ -226,28 +226,28 @@ func repair(o Observation) (Step, bool) {
 		}
 		if what == diskGone { // creating a PVC is always safe
 			if m.pod != nil {
-				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; deleting its Pod, which cannot start", m.id),
+				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %s is gone; deleting its Pod, which cannot start", o.podName(m.id)),
 					DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})
 			}
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %d is gone; creating a new one", m.id), newClaim(o, m.id))
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %s is gone; creating a new one", o.podName(m.id)), newClaim(o, m.id))
 		}
 		if gateReplace(o, m).Reason != "" || (what == diskReplaced && settled(o, m).Reason != "") {
 			continue // the rule voterLost reports the wait
 		}
 		switch {
 		case !o.replacementRecorded(m):
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d lost its disk: recording the replacement", m.id), recordReplacement(o, m))
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %s lost its disk: recording the replacement", o.podName(m.id)), recordReplacement(o, m))
 		case what == diskReplaced:
 			return removeVoter(o, m)
 		case what == diskUnusable && m.pod.corrupt():
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d exits with %s; retiring PVC %s", m.id, m.pod.ErrorCode, m.claim.Name),
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %s exits with %s; retiring PVC %s", o.podName(m.id), m.pod.ErrorCode, m.claim.Name),
 				ParkClaim{Name: m.claim.Name, UID: m.claim.UID, NodeID: m.id, As: ParkedReplaced})
 		case what == diskUnusable:
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d can no longer mount PVC %s; retiring the PVC", m.id, m.claim.Name),
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %s can no longer mount PVC %s; retiring the PVC", o.podName(m.id), m.claim.Name),
 				ParkClaim{Name: m.claim.Name, UID: m.claim.UID, NodeID: m.id, As: ParkedReplaced})
 		case m.pod != nil && !m.pod.Terminating && !voterTerminating(o):
 			return do(v1alpha1.ReasonReplacingVoter,
-				fmt.Sprintf("voter %d is broken and PVC %s is being deleted; deleting its Pod to release the PVC", m.id, m.claim.Name),
+				fmt.Sprintf("voter %s is broken and PVC %s is being deleted; deleting its Pod to release the PVC", o.podName(m.id), m.claim.Name),
 				DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})
 		}
 	}
@@ -283,7 +283,7 @@ func lostDisk(o Observation) Finding {
 		}
 		return Finding{
 			Reason:  v1alpha1.ReasonReplacingVoter,
-			Message: fmt.Sprintf("voter %d lost its disk; it copies the log to a new one, and then votes again", m.id),
+			Message: fmt.Sprintf("voter %s lost its disk; it copies the log to a new one, and then votes again", o.podName(m.id)),
 		}
 	}
 	return Finding{}
@@ -294,7 +294,7 @@ func lostDisk(o Observation) Finding {
 // would wait for the missing voter.
 func (o Observation) manualReplacement(m member) Finding {
 	now, voter, ok := o.progress(m.id)
-	message := fmt.Sprintf("voter %d lost its disk, and the members run a release that does not let the operator exchange it", m.id)
+	message := fmt.Sprintf("voter %s lost its disk, and the members run a release that does not let the operator exchange it", o.podName(m.id))
 	switch {
 	case ok && !voter:
 		run := func(command string, dir string) string {
@@ -358,8 +358,8 @@ func exchange(o Observation) (Step, bool) {
 		if good, size := len(Contributing(o)), len(o.View.Voters); r.Reason == "" && good < size {
 			r = Finding{
 				Reason: v1alpha1.ReasonReplacingVoter,
-				Message: fmt.Sprintf("PVC %s of voter %d is being deleted; the voter is replaced once all %d voters are caught up (%d are)",
-					m.claim.Name, m.id, size, good),
+				Message: fmt.Sprintf("PVC %s of voter %s is being deleted; the voter is replaced once all %d voters are caught up (%d are)",
+					m.claim.Name, o.podName(m.id), size, good),
 			}
 		}
 		if r.Reason == "" {
@@ -368,8 +368,8 @@ func exchange(o Observation) (Step, bool) {
 		if r.Reason != "" {
 			return refused(r)
 		}
-		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("PVC %s of voter %d is being deleted: a new voter joins first, then this one leaves",
-			m.claim.Name, m.id), recordReplacement(o, m))
+		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("PVC %s of voter %s is being deleted: a new voter joins first, then this one leaves",
+			m.claim.Name, o.podName(m.id)), recordReplacement(o, m))
 	}
 	return Step{}, false
 }

@@ -212,7 +212,7 @@ func TestExchange(t *testing.T) {
 
 func TestAnExchangeNamesItsClaim(t *testing.T) {
 	o := quiet(deletingClaim(2), replacementRecorded(time.Second, 2))
-	if got, want := joinersWait(o).Message, "PVC c2 of voter 2 is being deleted, and a new voter joins first; creating members"; got != want {
+	if got, want := joinersWait(o).Message, "PVC c2 of voter orders-2 is being deleted, and a new voter joins first; creating members"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

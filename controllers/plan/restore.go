@@ -95,10 +95,10 @@ func restoreExpired(o Observation) (Step, bool) {
 	case r.expired(o.Now) && o.Backup.Wanted:
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, and the location of spec.backup "+
 			"may hold newer data. To restore its latest point, %s. Set a later time only if you want the older data",
-			r.ValidUntil.UTC().Format(time.RFC3339), setLatest)
+			clock(r.ValidUntil), setLatest)
 	case r.expired(o.Now):
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, so the point that it names may be outdated; "+
-			"choose the point again and set a later time, or remove spec.restore to start empty", r.ValidUntil.UTC().Format(time.RFC3339))
+			"choose the point again and set a later time, or remove spec.restore to start empty", clock(r.ValidUntil))
 	}
 	return Step{}, false
 }

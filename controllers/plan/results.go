@@ -97,7 +97,7 @@ func Optional(o Observation, a Action, r Result) bool {
 		// again to mount them.
 		return !a.Required || o.Security.Plaintext && r != Failed
 	default:
-		impact, _ := a.traits()
+		impact, _ := a.traits("")
 		return impact == optional
 	}
 }

@@ -86,7 +86,7 @@ func handBack(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	h := handOffTo(o, heirs)
-	message := fmt.Sprintf("the spec was reverted: leader %d is handing back to member %d in epoch %d", h.Leader, h.Target, h.Epoch)
+	message := fmt.Sprintf("the spec was reverted: leader %s is handing back to member %s in epoch %d", o.podName(h.Leader), o.podName(h.Target), h.Epoch)
 	return do(v1alpha1.ReasonHandingOff, message, h)
 }
 

@@ -191,7 +191,7 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 	// instead. That is safe, because a drain cannot evict another observer either.
 	all := observerMembers(o)
 	spent := m.observer && (len(all) < int(o.Want.Observers) || slices.ContainsFunc(all, o.downAnyway))
-	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
+	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %s", o.podName(m.id)), m.pod.Ready && !spent)
 }
 
 // replaceFollower restarts the next follower. It prefers one that does not contribute. Next it prefers
@@ -221,13 +221,13 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 		if r := gateLeaderTrial(o, next); r.Reason != "" {
 			return refused(r)
 		}
-		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %d, a follower", next.id), true)
+		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %s, a follower", o.podName(next.id)), true)
 	}
 	if !o.longBehind(next) {
-		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d has not caught up with the leader yet; it is restarted anyway once it has been behind for %s",
-			next.id, silentAfter)
+		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %s has not caught up with the leader yet; it is restarted anyway once it has been behind for %s",
+			o.podName(next.id), silentAfter)
 	}
-	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which is not catching up", next.id), false)
+	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %s, which is not catching up", o.podName(next.id)), false)
 }
 
 // longBehind reports whether the member has failed to catch up for at least silentAfter. Time before
@@ -253,7 +253,8 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 		return refused(r)
 	}
 	if len(o.View.Voters) == 1 {
-		return remove(o, m, v1alpha1.ReasonSingleVoterRestart, fmt.Sprintf("replacing voter %d, the only one: appends wait until it is back", m.id), false)
+		return remove(o, m, v1alpha1.ReasonSingleVoterRestart,
+			fmt.Sprintf("replacing voter %s, the only one: appends wait until it is back", o.podName(m.id)), false)
 	}
 	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }

@@ -357,7 +357,7 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	m.revision = "r2"
 	m.untilRolled()
 	m.untilReason(v1alpha1.ReasonScalingVoters) // the reconciler replaces this with the quota's own message
-	if s, want := m.reconcile(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to catch up"; s.Message != want || m.changes != 0 {
+	if s, want := m.reconcile(everything), "3 voters, 5 wanted; waiting for orders-3 and orders-4 to catch up"; s.Message != want || m.changes != 0 {
 		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
 	}
 	m.refuses = nil

@@ -76,7 +76,7 @@ func FaultTolerance(o Observation) (tolerates int, why Finding) {
 		if o.contributes(m) {
 			up = append(up, m)
 		} else {
-			down = append(down, fmt.Sprint(m.id))
+			down = append(down, o.podName(m.id))
 		}
 	}
 	tolerates = max(len(up)-need, 0)
@@ -93,11 +93,11 @@ func FaultTolerance(o Observation) (tolerates int, why Finding) {
 		return 0, Finding{Reason: v1alpha1.ReasonEvenSize, Message: fmt.Sprintf("%d voters tolerate no failure; use %d", len(voters), len(voters)+1)}
 	}
 	if c := crowdAmong(o, up); c != nil {
-		var ids []string
+		var pods []string
 		for _, m := range c.voters {
-			ids = append(ids, fmt.Sprint(m.id))
+			pods = append(pods, o.podName(m.id))
 		}
-		message := fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", c.kind, c.name, list(ids))
+		message := fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", c.kind, c.name, list(pods))
 		if advice := SpreadAdvice(o); advice != "" {
 			message += ". " + advice
 		}

@@ -71,7 +71,7 @@ func gateLeaderTrial(o Observation, next member) Finding {
 		Reason: v1alpha1.ReasonLeaderTrial, Again: end.Sub(o.Now),
 		Message: fmt.Sprintf("%s leads with the new revision, on trial until %s. %s keeps revision %s until then. "+
 			"To finish sooner, lower rollout.leaderTrial. To go back, revert the spec",
-			PodName(o.Want.Name, o.View.Leader), end.UTC().Format(time.RFC3339), next.pod.Name, next.pod.Revision),
+			PodName(o.Want.Name, o.View.Leader), clock(end), next.pod.Name, next.pod.Revision),
 	}
 }
 

@@ -112,7 +112,7 @@ func applyVoterChange(o Observation) (Step, bool) {
 	switch {
 	case in != nil && gateAddVoter(o).Reason == "":
 		p, _, _ := o.progress(in.id)
-		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("adding voter %d; the voter set will have %d", in.id, len(o.View.Voters)+1),
+		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("adding voter %s; the voter set will have %d", o.podName(in.id), len(o.View.Voters)+1),
 			AddVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: in.id, DirectoryID: p.DirectoryID})
 	case out != nil && gateRemoveVoter(o, *out).Reason == "":
 		return removeVoter(o, *out)
@@ -124,7 +124,7 @@ func applyVoterChange(o Observation) (Step, bool) {
 // reconcile removes it as a follower.
 func removeVoter(o Observation, m member) (Step, bool) {
 	if m.id != o.View.Leader {
-		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("removing voter %d; the voter set will have %d", m.id, len(o.View.Voters)-1),
+		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("removing voter %s; the voter set will have %d", o.podName(m.id), len(o.View.Voters)-1),
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
 	// A successor that is about to leave, or to be moved to another node, would have to hand off again.
@@ -173,9 +173,9 @@ func leaversGo(o Observation) (Step, bool) {
 				return refused(p.stuckTerminating())
 			}
 			if c := o.claim(p.Claim); c != nil && c.Parked && !p.Terminating {
-				return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod is deleted at %s", p.NodeID, clock(c.ParkedAt.Add(leaverGrace)))
+				return wait(v1alpha1.ReasonScalingVoters, "voter %s has left; its Pod is deleted at %s", o.podName(p.NodeID), clock(c.ParkedAt.Add(leaverGrace)))
 			}
-			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; waiting until its Pod is gone", p.NodeID)
+			return wait(v1alpha1.ReasonScalingVoters, "voter %s has left; waiting until its Pod is gone", o.podName(p.NodeID))
 		}
 	}
 	return Step{}, false
@@ -186,21 +186,21 @@ func joinersWait(o Observation) Finding {
 	message := fmt.Sprintf("%d voters, %d wanted", len(o.View.Voters), o.wantedVoters())
 	reason := v1alpha1.ReasonScalingVoters
 	if m := migratingVoter(o); m != nil {
-		reason, message = v1alpha1.ReasonMigratingStorage, fmt.Sprintf("a new voter with a new PVC replaces voter %d", m.id)
+		reason, message = v1alpha1.ReasonMigratingStorage, fmt.Sprintf("a new voter with a new PVC replaces voter %s", o.podName(m.id))
 	} else if l := leaving(o); len(l) > 0 {
-		message = fmt.Sprintf("PVC %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
+		message = fmt.Sprintf("PVC %s of voter %s is being deleted, and a new voter joins first", l[0].claim.Name, o.podName(l[0].id))
 	}
 	var names []string
 	var cause string
 	for _, m := range joiners(o) {
-		names = append(names, fmt.Sprint("member ", m.id))
+		names = append(names, o.podName(m.id))
 		if m.pod == nil {
 			continue
 		}
 		_, why := o.notReadyCause(m.pod)
 		cause = cmp.Or(cause, why)
 		if r := settled(o, m); r.Stalled {
-			message = fmt.Sprintf("%s; voter %d cannot join. %s", message, m.id, r.Message)
+			message = fmt.Sprintf("%s; voter %s cannot join. %s", message, o.podName(m.id), r.Message)
 			if o.foreignMemberAdvice(m) == "" { // otherwise settled has given that advice
 				message += fmt.Sprintf(". It uses PVC %s. %s", m.claim.Name, o.howToReplace(m.claim))
 			}

@@ -16,18 +16,18 @@ func gateVoterChange(o Observation) Finding {
 	v := o.View
 	switch {
 	case v.Change != nil:
-		return Finding{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d is changing the voter set: %s %d", v.Leader,
-			v.Change.Kind, v.Change.NodeID)}
+		return Finding{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %s is changing the voter set: %s %s", o.podName(v.Leader),
+			v.Change.Kind, o.podName(v.Change.NodeID))}
 	case !v.VotersCommitted:
 		return Finding{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("the newest voter set, of %d voters, is not committed yet", len(v.Voters))}
 	case !v.ChangesVoters:
 		return Finding{
 			Reason: v1alpha1.ReasonMembersTooOld, Stalled: true,
-			Message: fmt.Sprintf("leader %d runs a release that does not let the operator change voters; "+
-				"set spec.image to the operator's own image, or a later one", v.Leader),
+			Message: fmt.Sprintf("leader %s runs a release that does not let the operator change voters; "+
+				"set spec.image to the operator's own image, or a later one", o.podName(v.Leader)),
 		}
 	case o.handoffRunning():
-		return Finding{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing off to member %d", o.Handoff.From, o.Handoff.To)}
+		return o.handingOff()
 	}
 	return gateStableLeader(o)
 }
@@ -81,13 +81,13 @@ func gateRemoveVoter(o Observation, m member) Finding {
 	case good < need:
 		return Finding{
 			Reason: v1alpha1.ReasonQuorumAtStake, NormalAtStart: true,
-			Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %d leaves", good, size, need, m.id),
+			Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %s leaves", good, size, need, o.podName(m.id)),
 		}
 	case o.hasDisk(m) && staying < size/2+1:
 		return Finding{
 			Reason: v1alpha1.ReasonQuorumAtStake,
 			Message: fmt.Sprintf("%d of the other %d voters are caught up on disks that are not being deleted, "+
-				"and %d are needed before voter %d leaves", staying, size, size/2+1, m.id),
+				"and %d are needed before voter %s leaves", staying, size, size/2+1, o.podName(m.id)),
 		}
 	}
 	return Finding{}
