@@ -68,7 +68,7 @@ func (s *scope) resolveRemovedImage() error {
 		s.image, s.imageSource = last.Image, last.ImageSource.DeepCopy()
 		return nil
 	}
-	stable, err := s.revisionImage(s.obs.Memory.StableRevision)
+	stable, err := s.revisionImage(s.obs.Memory.Update.StableRevision)
 	stable = cmp.Or(stable, plan.RecordedImage(s.obs).Image) // a resource that was applied again has no stable revision yet
 	if err != nil || stable == "" {
 		return err
@@ -109,7 +109,7 @@ func (s *scope) votersRun(image string) (bool, error) {
 // imageBefore returns the first other image in the stored revisions, from the previous stable one backwards, or "".
 // It only serves a hint, so it skips revisions that it cannot decode.
 func (s *scope) imageBefore(image string) string {
-	previous := slices.IndexFunc(s.revisions, func(rev appsv1.ControllerRevision) bool { return rev.Name == s.obs.Memory.PreviousRevision })
+	previous := slices.IndexFunc(s.revisions, func(rev appsv1.ControllerRevision) bool { return rev.Name == s.obs.Memory.Update.PreviousRevision })
 	if previous < 0 {
 		return ""
 	}

@@ -45,7 +45,7 @@ func TestRemovingTheImage(t *testing.T) {
 					s.revisions = append(s.revisions, *resources.Revision(s.mq, stored, int64(i)))
 					names[image] = s.revisions[i].Name
 				}
-				s.obs.Memory.StableRevision, s.obs.Memory.PreviousRevision = names[c.stable], names[c.previous]
+				s.obs.Memory.Update.StableRevision, s.obs.Memory.Update.PreviousRevision = names[c.stable], names[c.previous]
 				if err := s.resolveImage(); err != nil || s.image != c.image {
 					t.Fatalf("the image is %q, %v; want %s", s.image, err, c.image)
 				}
@@ -109,7 +109,7 @@ func TestRemovingAnImageOfSeveralRevisions(t *testing.T) {
 				}
 				return err
 			}
-			s.obs.Memory.StableRevision, s.obs.Memory.PreviousRevision = c.stable, c.previous
+			s.obs.Memory.Update.StableRevision, s.obs.Memory.Update.PreviousRevision = c.stable, c.previous
 			if err := s.resolveImage(); err != nil {
 				t.Fatal(err)
 			}

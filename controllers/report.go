@@ -406,10 +406,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.HibernatedRevision = r.HibernatedRevision
 	m.TriedRevisions = r.TriedRevisions
 	m.Leaderless = plan.Leaderless{Since: timeOf(r.LeaderlessSince), Restarted: r.RestartedWithoutLeader}
-	m.StableRevision, m.PreviousRevision = r.StableRevision, r.PreviousRevision
-	m.TrialStarted, m.HeldVoter = r.TrialStarted, r.HeldVoter
-	m.EvictedEpoch = r.EvictedEpoch
-	m.HandBackRequested, m.HandBackSucceeded = r.HandBackRequested, r.HandBackSucceeded
+	m.Update = plan.ReadUpdate(r)
 	if h := r.LastHandoff; h != nil {
 		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
 	}
@@ -442,7 +439,7 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	}
 	m := plan.Remember(o)
 	if s.handoffRequested {
-		m = plan.RememberHandoff(o)
+		m.Update = m.Update.AfterHandoffRequest()
 	}
 	next.Revision, next.Epoch = m.Revision, m.Epoch
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
@@ -451,10 +448,7 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.TriedRevisions = m.TriedRevisions
 	leaderless := m.Leaderless.After(o, s.results)
 	next.LeaderlessSince, next.RestartedWithoutLeader = timePointer(leaderless.Since), leaderless.Restarted
-	next.StableRevision, next.PreviousRevision = m.StableRevision, m.PreviousRevision
-	next.TrialStarted, next.HeldVoter = m.TrialStarted, m.HeldVoter
-	next.EvictedEpoch = m.EvictedEpoch
-	next.HandBackRequested, next.HandBackSucceeded = m.HandBackRequested, m.HandBackSucceeded
+	m.Update.Write(next)
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false
 	for _, p := range o.Pods {

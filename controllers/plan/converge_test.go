@@ -44,7 +44,7 @@ func (m *model) reconcile(works int) Step {
 			results.Record(a, QuotaExceeded)
 		default:
 			if is[HandOff](a) {
-				m.memory.HandBackRequested, m.memory.HandBackSucceeded = RememberHandoff(o).HandBackRequested, false
+				m.memory.Update = m.memory.Update.AfterHandoffRequest()
 				m.update.handoffRequested, m.update.handedBack = true, false
 			}
 			m.apply(a)
@@ -52,6 +52,9 @@ func (m *model) reconcile(works int) Step {
 		}
 	}
 	m.memory.Leaderless = m.memory.Leaderless.After(o, results)
+	var status v1alpha1.RolloutStatus
+	m.memory.Update.Write(&status)
+	m.memory.Update = ReadUpdate(&status)
 	m.tick()
 	return s
 }

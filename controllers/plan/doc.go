@@ -2,9 +2,9 @@
 // Observation and returns a Step. It does no I/O and reads no clock, so equal observations give
 // equal steps.
 //
-// Every reconcile derives its step from the observed state; there is no stored phase. An operator
-// that starts in the middle of a rollout, or finds the status deleted, continues with the members
-// that are still outdated.
+// Every reconcile derives its step from the observed state. An operator that starts in the middle of a rollout, or
+// finds the status deleted, continues with the members that are still outdated. The status adds only what the Pods
+// cannot show, such as the phase of a leader trial or a revert (update.go).
 //
 // To see what it does, read the transcripts in testdata/transcripts, starting with roll.txt. Each lists every step
 // from an event, such as a revert or a dead node, until the quorum matches its spec again. After a change of
@@ -75,7 +75,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, members.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, gates.go, handoff.go, trial.go, revert.go, memory.go, repair.go, leaderless.go,
+// rollout.go, gates.go, handoff.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go,
 // observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

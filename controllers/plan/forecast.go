@@ -57,8 +57,9 @@ func Predict(o Observation, check func(Action) Finding) Forecast {
 	if LeaderConfirmed(o) {
 		f.Leader = o.View.Leader
 	}
-	if f.Revert = reverting(o); !f.Revert && len(oldVoters(o)) > 0 {
-		f.WayBack = stableRevision(o)
+	u := o.update()
+	if f.Revert = u.reverts(); !f.Revert && len(oldVoters(o)) > 0 {
+		f.WayBack = u.StableRevision
 	}
 	c.run(&f, check)
 	f.Voters = Replicas{From: len(voterSet(o)), To: len(voterSet(c.o))}
@@ -72,7 +73,7 @@ func (c *simulation) run(f *Forecast, check func(Action) Finding) {
 	for range forecastStepsMax {
 		step := Next(c.o)
 		c.o.Memory = Remember(c.o)
-		if c.o.Memory.HeldVoter != nil {
+		if c.o.Memory.Update.HeldVoter != nil {
 			f.Trial = c.o.Want.LeaderTrial
 		}
 		progress, rejected := c.execute(step, f, check)

@@ -197,7 +197,9 @@ func TestTheForecastOfTheLargestUpdateIsComplete(t *testing.T) {
 
 func TestAForecastNamesTheTrialAndTheWayBack(t *testing.T) {
 	trial := want(func(w *Want) { w.LeaderTrial = 20 * time.Minute })
-	late := func(o *Observation) { o.Memory.StableRevision, o.Memory.PreviousRevision = oldRevision, newRevision }
+	late := func(o *Observation) {
+		o.Memory.Update.StableRevision, o.Memory.Update.PreviousRevision = oldRevision, newRevision
+	}
 	for name, c := range map[string]struct {
 		o    Observation
 		want Forecast

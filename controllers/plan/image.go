@@ -71,6 +71,3 @@ func recordImage(o Observation) []Action {
 	}
 	return acts
 }
-
-// StableRevision returns the last revision that all voters ran under a leader, or "" if that is unknown.
-func StableRevision(o Observation) string { return stableRevision(o) }

@@ -212,7 +212,7 @@ func nextWithoutLeader(o Observation) (next member, obstacle string) {
 	// As in a rolling update, the highest node ID goes first. The stable revision is the one that is known to have worked.
 	candidates := outdatedVoters(o)
 	slices.Reverse(candidates)
-	stable := stableRevision(o)
+	stable := StableRevision(o)
 	onStable := func(m member) int {
 		if o.sameForVoters(m.pod.Revision, stable) {
 			return 1
@@ -254,7 +254,7 @@ func unfitToSpread(o Observation, m member) string {
 	getsAnother := !o.wantedForVoters(revisionForNewPod(o, m, false))
 	newRestart := o.olderThanRestart(m.pod) && !restartBeganWithLeader(o)
 	switch {
-	case changes && tried && !reverting(o):
+	case changes && tried && !o.update().reverts():
 		return fmt.Sprintf("a member had revision %s before the leader was lost%s", o.Revision.Name, tryAgain)
 	case getsAnother || (changes && revisionFailsElsewhere(o, m)):
 		return fmt.Sprintf("revision %s fails on another member%s", o.Revision.Name, tryAgain)

@@ -74,7 +74,7 @@ func TestRestartWithoutALeader(t *testing.T) {
 		"a revision that a member had is not spread":   nothing(triedBefore),
 		"not by a restart either":                      nothing(triedBefore, restartAgo(time.Second)),
 		"unless it is the stable one":                  restarts(2, triedBefore, stable(newRevision)),
-		"or the previous one":                          restarts(2, triedBefore, func(o *Observation) { o.Memory.PreviousRevision = newRevision }),
+		"or the previous one":                          restarts(2, triedBefore, func(o *Observation) { o.Memory.Update.PreviousRevision = newRevision }),
 		"nor one that fails on an observer":            nothing(corrected(time.Minute, 1000), crashed("", 1000)),
 		"a voter that does not respond is skipped":     restarts(1, unanswering(2)),
 		"and one whose PVC is being deleted":           restarts(1, deletingClaim(2)),

@@ -6,15 +6,8 @@ func Remember(o Observation) Memory {
 	m.HibernatedRevision = hibernatedRevision(o)
 	m.TriedRevisions = triedRevisions(o)
 	m.Leaderless = m.Leaderless.advance(o)
-	m.StableRevision = stableRevision(o)
-	m.PreviousRevision = previousRevision(o)
-	m.TrialStarted = trialStarted(o)
-	m.EvictedEpoch = evictedEpoch(o)
-	m.HandBackRequested, m.HandBackSucceeded = handBackRequested(o), handBackSucceeded(o)
-	m.HeldVoter, m.Leader = nil, nil
-	if held := heldVoter(o); held != nil {
-		m.HeldVoter = new(held.id)
-	}
+	m.Update = o.update()
+	m.Leader = nil
 	if v := o.View; v != nil && v.Leader >= 0 {
 		m.Leader = new(v.Leader)
 	}
@@ -36,12 +29,5 @@ func Remember(o Observation) Memory {
 			m.HandoffFailures++
 		}
 	}
-	return m
-}
-
-// RememberHandoff is Remember for a reconcile that has requested a handoff, whatever the result.
-func RememberHandoff(o Observation) Memory {
-	m := Remember(o)
-	m.HandBackRequested, m.HandBackSucceeded = reverting(o), false
 	return m
 }

@@ -490,20 +490,8 @@ type Memory struct {
 	Epoch         int32  // the last epoch in which the operator saw a leader; 0 if none yet
 	// LastLeaderChange is when that epoch was seen first.
 	LastLeaderChange time.Time
-	// StableRevision is the last revision that all voters ran, or "" if that is unknown.
-	StableRevision string
-	// PreviousRevision is the stable revision before that one, or "" if it is unknown or a revert has left it.
-	PreviousRevision string
-	// Leader and HeldVoter are the leader and the voter that the trial kept in the last reconcile, or nil.
-	Leader, HeldVoter *int32
-	// TrialStarted is true if a voter has led with Revision while only one voter was left on an old revision.
-	TrialStarted bool
-	// EvictedEpoch is the last epoch of the trial whose leader was evicted, or 0.
-	EvictedEpoch int32
-	// HandBackRequested is true if the operator has requested a handoff during the revert to Revision.
-	HandBackRequested bool
-	// HandBackSucceeded is true if a voter has led with Revision since the last such request.
-	HandBackSucceeded bool
+	Leader           *int32 // the leader in the last reconcile, or nil
+	Update           Update
 	// TriedRevisions are the stored revisions that a member has had while there was a leader, sorted.
 	TriedRevisions []string
 	Leaderless     Leaderless

@@ -79,7 +79,7 @@ func TestAnObserverThatHadNoNodeBeforeANewPlacementDelaysNoVoter(t *testing.T) {
 		m.kill(1000)
 		m.until("a Pending observer", func(Step) bool { return m.pods[1000] != nil && m.pods[1000].unplaced() })
 		m.revision = "r2"
-		m.until("updated voters", func(Step) bool { return stableRevision(m.observe()) == "r2" })
+		m.until("updated voters", func(Step) bool { return StableRevision(m.observe()) == "r2" })
 		if got := m.pods[1000].Revision; got != "r2" {
 			t.Errorf("the Pending observer keeps revision %s, although the new one might fit", got)
 		}

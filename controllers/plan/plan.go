@@ -243,7 +243,7 @@ func revisions(o Observation) []Action {
 	case !r.Newest:
 		acts = append(acts, RaiseRevision{r.Name})
 	}
-	inUse := map[string]bool{o.Memory.HibernatedRevision: true, o.Memory.StableRevision: true, o.Memory.PreviousRevision: true}
+	inUse := map[string]bool{o.Memory.HibernatedRevision: true, o.Memory.Update.StableRevision: true, o.Memory.Update.PreviousRevision: true}
 	for _, p := range o.Pods {
 		inUse[p.Revision] = true
 	}

@@ -11,29 +11,29 @@ import (
 // This file recognizes a revert: a return to the stable revision, or to the one before it. A revert has no trial, and
 // moves leadership as soon as one voter can take it. See ADR 44.
 
-// stableRevision returns the last revision that all voters ran under a leader, or "" if that is unknown.
-func stableRevision(o Observation) string {
+// nextStable returns the last revision that all voters ran under a leader, or "" if that is unknown.
+func (u Update) nextStable(o Observation) string {
 	voters := voterSet(o)
 	if len(voters) == 0 || !LeaderConfirmed(o) || slices.ContainsFunc(voters, func(m member) bool { return !m.pod.keepsRunning() }) {
-		return o.Memory.StableRevision
+		return u.StableRevision
 	}
 	first := voters[0].pod.Revision
 	if slices.ContainsFunc(voters, func(m member) bool { return !o.sameForVoters(m.pod.Revision, first) }) {
-		return o.Memory.StableRevision
+		return u.StableRevision
 	}
 	return first
 }
 
-// previousRevision returns the stable revision before the current one, or "". A revision that a complete revert has
+// nextPrevious returns the stable revision before the given one, or "". A revision that a complete revert has
 // left is no way back, so that applying it again gets a trial.
-func previousRevision(o Observation) string {
-	was, previous, stable := o.Memory.StableRevision, o.Memory.PreviousRevision, stableRevision(o)
+func (u Update) nextPrevious(o Observation, stable string) string {
+	was, previous := u.StableRevision, u.PreviousRevision
 	switch {
 	case o.sameForVoters(stable, previous): // a late revert is complete
 		return ""
 	case !o.sameForVoters(stable, was): // an update is complete
 		return was
-	case previous != "" && lateRevertUndone(o):
+	case previous != "" && u.lateRevertUndone(o):
 		return ""
 	}
 	return previous
@@ -41,15 +41,15 @@ func previousRevision(o Observation) string {
 
 // lateRevertUndone reports whether the spec has returned to the stable revision during a late revert, and the last
 // voter on the previous revision is being restarted.
-func lateRevertUndone(o Observation) bool {
-	if !o.wantedForVoters(o.Memory.StableRevision) || len(oldVoters(o)) > 0 {
+func (u Update) lateRevertUndone(o Observation) bool {
+	if !o.wantedForVoters(u.StableRevision) || len(oldVoters(o)) > 0 {
 		return false
 	}
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		if m.pod != nil {
-			return o.sameForVoters(m.pod.Revision, o.Memory.PreviousRevision)
+			return o.sameForVoters(m.pod.Revision, u.PreviousRevision)
 		}
-		return m.claim != nil && o.sameForVoters(o.Memory.PodRevisions[m.claim.Name], o.Memory.PreviousRevision)
+		return m.claim != nil && o.sameForVoters(o.Memory.PodRevisions[m.claim.Name], u.PreviousRevision)
 	})
 }
 
@@ -59,19 +59,11 @@ func (o Observation) sameForVoters(a, b string) bool {
 	return forVoters(a) == forVoters(b) || (o.wantedForVoters(a) && o.wantedForVoters(b))
 }
 
-// reverting reports whether the spec has returned to the stable or the previous revision, and a voter still has another one.
-func reverting(o Observation) bool {
-	if len(oldVoters(o)) == 0 {
-		return false
-	}
-	wanted := func(revision string) bool { return revision != "" && o.wantedForVoters(revision) }
-	return wanted(stableRevision(o)) || wanted(previousRevision(o))
-}
-
 // handBack moves leadership to a voter that runs the revision to which the spec has returned. It skips the gates,
 // because it restarts nothing, and the leader may be rejecting every write.
 func handBack(o Observation) (Step, bool) {
-	if !reverting(o) || !LeaderConfirmed(o) || o.recovering() != nil {
+	u := o.update()
+	if !u.reverts() || !LeaderConfirmed(o) || o.recovering() != nil {
 		return Step{}, false
 	}
 	leader := member{id: o.View.Leader, pod: o.pod(o.View.Leader)}
@@ -82,7 +74,7 @@ func handBack(o Observation) (Step, bool) {
 		return refused(gateOneAtATime(o, nil))
 	}
 	heirs := successors(o, leader, func(m member) bool { return !o.onOldRevision(m.pod) })
-	if len(heirs) == 0 || !handBackDue(o) {
+	if len(heirs) == 0 || !u.handBackDue(o) {
 		return Step{}, false
 	}
 	h := handOffTo(o, heirs)
@@ -92,22 +84,14 @@ func handBack(o Observation) (Step, bool) {
 
 // handBackDue reports whether the revert may request a handoff. One that has failed is not repeated, so that a leader
 // that cannot hand off does not hold up the revert. One that has succeeded is, within the limit on leader changes.
-func handBackDue(o Observation) bool {
-	return !handBackRequested(o) || (handBackSucceeded(o) && gateStableLeader(o).Cause() == Absent)
+func (u Update) handBackDue(o Observation) bool {
+	return u.Phase == Reverting || (u.Phase == HandedBack && gateStableLeader(o).Cause() == Absent)
 }
 
-// handBackRequested reports whether the current revert has requested a handoff.
-func handBackRequested(o Observation) bool {
-	return o.Memory.HandBackRequested && sameUpdate(o) && reverting(o)
-}
-
-// handBackSucceeded reports whether a voter on the wanted revision has led since the revert's last request.
-func handBackSucceeded(o Observation) bool {
-	if !handBackRequested(o) {
-		return false
-	}
+// revertedVoterLed reports whether a voter on the wanted revision leads, or has led since the last reconcile.
+func revertedVoterLed(o Observation) bool {
 	// The successor may have lost leadership before the operator saw it lead.
 	h := o.justHandedOff()
 	unseen := h != nil && o.pod(h.To) != nil && !o.onOldRevision(o.pod(h.To))
-	return o.Memory.HandBackSucceeded || o.updatedVoterLeads() || unseen
+	return o.updatedVoterLeads() || unseen
 }

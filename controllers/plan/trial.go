@@ -26,14 +26,11 @@ func (o Observation) wantedForVoters(revision string) bool {
 	return revision == o.Revision.Name || slices.Contains(o.Revision.VotersAlike, revision)
 }
 
-// heldVoter returns the voter that the trial keeps: the last one on an old revision. It returns nil if there is
-// none, or if this update has no trial.
-func heldVoter(o Observation) *member {
-	if o.Want.LeaderTrial <= 0 {
-		return nil
-	}
-	old := slices.DeleteFunc(oldVoters(o), member.claimDeleting) // such a voter is about to be replaced, so it is no way back
-	if len(old) != 1 || len(voterSet(o)) == 1 || reverting(o) {
+// voterToHold returns the voter that a trial keeps: the last of the old voters. It returns nil if there is none, or if this
+// quorum has no trial.
+func voterToHold(o Observation, old []member) *member {
+	old = slices.DeleteFunc(slices.Clone(old), member.claimDeleting) // such a voter is about to be replaced, so it is no way back
+	if o.Want.LeaderTrial <= 0 || len(old) != 1 || len(voterSet(o)) == 1 {
 		return nil
 	}
 	return &old[0]
@@ -42,7 +39,7 @@ func heldVoter(o Observation) *member {
 // beginTrial hands off to an updated voter before the held voter is restarted, if an old voter still leads. The
 // rollout has then skipped the leader, because its PVC is being deleted.
 func beginTrial(o Observation, next member) (Step, bool) {
-	if held := heldVoter(o); held == nil || held.id != next.id || o.updatedVoterLeads() {
+	if !o.update().holds(next) || o.updatedVoterLeads() {
 		return Step{}, false
 	}
 	leader := member{id: o.View.Leader, pod: o.pod(o.View.Leader)}
@@ -59,8 +56,7 @@ func beginTrial(o Observation, next member) (Step, bool) {
 // gateLeaderTrial requires that an updated voter has led for rollout.leaderTrial before the last old voter is
 // restarted. Each election starts the trial again.
 func gateLeaderTrial(o Observation, next member) Finding {
-	held := heldVoter(o)
-	if held == nil || held.id != next.id || Fault(o, next.id) != "" { // a voter with a full disk could not take over
+	if !o.update().holds(next) || Fault(o, next.id) != "" { // a voter with a full disk could not take over
 		return Finding{}
 	}
 	end := trialEnd(o, Remember(o))
@@ -84,7 +80,7 @@ func trialEnd(o Observation, m Memory) time.Time {
 // a bad revision, and the operator must not undo that. Without an explicit rollout.leaderTrial, no user is
 // expected to be watching, so the operator hands off again.
 func gateTrialInterrupted(o Observation, leader member) Finding {
-	if !o.Want.LeaderTrialSet || !trialStarted(o) {
+	if !o.Want.LeaderTrialSet || o.update().Phase != OnTrial {
 		return Finding{}
 	}
 	if leader.pod == nil || !o.onOldRevision(leader.pod) {
@@ -98,22 +94,6 @@ func gateTrialInterrupted(o Observation, leader member) Finding {
 	}
 }
 
-// trialStarted reports whether an updated voter has led since only one old voter is left. It is reset if an eviction
-// makes the old voter lead, so that the operator hands off again.
-func trialStarted(o Observation) bool {
-	held := heldVoter(o)
-	switch {
-	case held == nil:
-		return false
-	case !sameUpdate(o): // the leader or the handoff may be left over from the previous update
-		return o.updatedVoterLeads()
-	}
-	// A successor that fails at once may have lost leadership before the operator saw it lead.
-	h := o.justHandedOff()
-	unseen := h != nil && h.From == held.id
-	return o.updatedVoterLeads() || ((o.Memory.TrialStarted || unseen) && !leadsByEviction(o, *held))
-}
-
 // justHandedOff returns the successful handoff that this reconcile is the first to see, or nil.
 func (o Observation) justHandedOff() *Handoff {
 	if h := o.Handoff; h != nil && !h.Running && h.Succeeded && h.ID != o.Memory.LastHandoffID {
@@ -122,11 +102,15 @@ func (o Observation) justHandedOff() *Handoff {
 	return nil
 }
 
-// leadsByEviction reports whether the held voter has taken over directly from an evicted leader, which is an accident.
-// It returns false if a user or a failure may have moved leadership too.
-func leadsByEviction(o Observation, held member) bool {
-	epoch := evictedEpoch(o)
-	if v := o.View; epoch == 0 || v == nil || v.Leader != held.id || v.Epoch != epoch+1 {
+func (o Observation) justHandedOffFrom(id int32) bool {
+	h := o.justHandedOff()
+	return h != nil && h.From == id
+}
+
+// leadsByEviction reports whether the held voter has taken over directly from the evicted leader of an epoch, which is an
+// accident. It returns false if a user or a failure may have moved leadership too.
+func leadsByEviction(o Observation, held, epoch int32) bool {
+	if v := o.View; epoch == 0 || v == nil || v.Leader != held || v.Epoch != epoch+1 {
 		return false
 	}
 	h := o.Handoff
@@ -134,18 +118,15 @@ func leadsByEviction(o Observation, held member) bool {
 	return !requested
 }
 
-// evictedEpoch returns the last epoch of this trial whose updated leader the Eviction API has removed, as in a drain, or 0.
+// nextEvictedEpoch returns the last epoch of this trial whose updated leader the Eviction API has removed, as in a drain, or 0.
 // The Pod may be gone before its successor is known, so the result is remembered.
-func evictedEpoch(o Observation) int32 {
-	if heldVoter(o) == nil {
-		return 0
-	}
+func (u Update) nextEvictedEpoch(o Observation) int32 {
 	id, epoch := o.Memory.Leader, o.Memory.Epoch
 	if v := o.View; v != nil && v.Leader >= 0 && o.pod(v.Leader).evicted() {
 		id, epoch = &v.Leader, v.Epoch
 	}
 	if id == nil || !o.pod(*id).evicted() || o.onOldRevision(o.pod(*id)) {
-		return o.Memory.EvictedEpoch
+		return u.EvictedEpoch
 	}
 	return epoch
 }
@@ -154,14 +135,14 @@ func (p *Pod) evicted() bool { return p != nil && p.Terminating && p.Evicted }
 
 // TrialCutShort returns the voter that the trial has just lost, if the trial has therefore ended early.
 func TrialCutShort(o Observation) (nodeID int32, cut bool) {
-	m := o.Memory
-	if m.HeldVoter == nil || !sameUpdate(o) || o.Want.LeaderTrial <= 0 || o.hibernates() {
+	m, held := o.Memory, o.Memory.Update.HeldVoter
+	if held == nil || !sameUpdate(o) || o.Want.LeaderTrial <= 0 || o.hibernates() {
 		return 0, false
 	}
 	wayBackRemains := slices.ContainsFunc(oldVoters(o), func(m member) bool { return !m.claimDeleting() })
-	updatedVoterLed := m.TrialStarted && m.Leader != nil && *m.Leader != *m.HeldVoter
+	updatedVoterLed := m.Update.Phase == OnTrial && m.Leader != nil && *m.Leader != *held
 	completed := updatedVoterLed && !o.Now.Before(trialEnd(o, m))
-	return *m.HeldVoter, !wayBackRemains && !completed
+	return *held, !wayBackRemains && !completed
 }
 
 func (o Observation) updatedVoterLeads() bool {
@@ -176,11 +157,11 @@ func (o Observation) updatedVoterLeads() bool {
 // can go first. That matters when a user corrects a bad revision with a third one: the voter that the
 // trial keeps should run the revision that is known to work. A revert has no trial, and keeps no voter.
 func withoutWayBack(o Observation, followers []member, outdatedLeader *member) []member {
-	if reverting(o) {
+	u := o.update()
+	if u.reverts() {
 		return followers
 	}
-	stable := stableRevision(o)
-	onStable := slices.DeleteFunc(oldVoters(o), func(m member) bool { return m.pod.Revision != stable })
+	onStable := slices.DeleteFunc(oldVoters(o), func(m member) bool { return m.pod.Revision != u.StableRevision })
 	if len(onStable) != 1 || !o.contributes(onStable[0]) || !onStable[0].pod.Ready {
 		return followers
 	}

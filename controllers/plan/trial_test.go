@@ -10,14 +10,14 @@ import (
 )
 
 func stable(revision string) change {
-	return func(o *Observation) { o.Memory.StableRevision = revision }
+	return func(o *Observation) { o.Memory.Update.StableRevision = revision }
 }
 
 // onTrial is a quorum in which voter 2 has led with the new revision for a minute of its ten, and only voter 1 is old.
 func onTrial(changes ...change) Observation {
 	return quiet(slices.Concat([]change{upgrade(1000, 0, 2), leader(2), stable(oldRevision), func(o *Observation) {
 		o.Want.LeaderTrial, o.Want.LeaderTrialSet = 10*time.Minute, true
-		o.Memory.LastLeaderChange, o.Memory.TrialStarted = now.Add(-time.Minute), true
+		o.Memory.LastLeaderChange, o.Memory.Update.Phase = now.Add(-time.Minute), OnTrial
 	}}, changes)...)
 }
 
@@ -49,7 +49,7 @@ func evict(id int32) []Action {
 func TestLeaderTrial(t *testing.T) {
 	ledFor := func(d time.Duration) change { return func(o *Observation) { o.Memory.LastLeaderChange = now.Add(-d) } }
 	unset := want(func(w *Want) { w.LeaderTrialSet = false })
-	notStarted := func(o *Observation) { o.Memory.TrialStarted = false }
+	notStarted := func(o *Observation) { o.Memory.Update.Phase = Holding }
 	thirdRevision := pods(func(p *Pod) { p.Revision = "orders-bad" }, 0, 2)
 	run(t, map[string]row{
 		"the last old voter stays":  {o: onTrial(), reason: v1alpha1.ReasonLeaderTrial},
@@ -171,8 +171,11 @@ func TestTheTrialsMessageIsStableAndNamesItsEnd(t *testing.T) {
 
 func TestRevert(t *testing.T) {
 	handBack := []Action{handOffFrom(2, 1)}
-	requested := func(o *Observation) { o.Memory = RememberHandoff(*o) }
-	succeeded := func(o *Observation) { o.Memory.HandBackSucceeded = true }
+	requested := func(o *Observation) {
+		o.Memory = Remember(*o)
+		o.Memory.Update = o.Memory.Update.AfterHandoffRequest()
+	}
+	succeeded := func(o *Observation) { o.Memory.Update.Phase = HandedBack }
 	run(t, map[string]row{
 		"it hands back first":               {o: reverted(), reason: v1alpha1.ReasonHandingOff, actions: handBack},
 		"before it replaces a crashed Pod":  {o: reverted(crashed("", 0)), reason: v1alpha1.ReasonHandingOff, actions: handBack},
@@ -218,7 +221,7 @@ func TestTheStableRevisionIsTheLastThatAllVotersRan(t *testing.T) {
 		"all run it, but elect no leader": {quiet(stable(oldRevision), noLeader), oldRevision},
 		"only an observer is outdated":    {quiet(stable(oldRevision), upgrade(0, 1, 2)), newRevision},
 	} {
-		if got := Remember(test.o).StableRevision; got != test.want {
+		if got := Remember(test.o).Update.StableRevision; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
@@ -281,9 +284,9 @@ func TestUndoingALateRevertIsARevertThatEndsTheWayBack(t *testing.T) {
 
 func TestAChangeForObserversKeepsThePreviousRevision(t *testing.T) {
 	o := quiet(stable("alike"), upgrade(), func(o *Observation) {
-		o.Memory.PreviousRevision, o.VotersRevisions = "first", map[string]string{"alike": oldRevision}
+		o.Memory.Update.PreviousRevision, o.VotersRevisions = "first", map[string]string{"alike": oldRevision}
 	})
-	if m := Remember(o); m.StableRevision != oldRevision || m.PreviousRevision != "first" {
+	if m := Remember(o).Update; m.StableRevision != oldRevision || m.PreviousRevision != "first" {
 		t.Errorf("the stable revision is %q and the previous one %q", m.StableRevision, m.PreviousRevision)
 	}
 }

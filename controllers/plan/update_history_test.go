@@ -56,6 +56,13 @@ func TestPlantedBugsInUpdatesAreFound(t *testing.T) {
 			return Next(o)
 		}
 	}
+	forgets := func(phase, instead Phase) change {
+		return func(o *Observation) {
+			if o.Memory.Update.Phase == phase {
+				o.Memory.Update.Phase = instead
+			}
+		}
+	}
 	observers := []int32{1000, 1001, 1002, 1003}
 	for _, bug := range []struct {
 		name, failure string
@@ -67,11 +74,14 @@ func TestPlantedBugsInUpdatesAreFound(t *testing.T) {
 				o.Memory.LastLeaderChange = o.Memory.LastLeaderChange.Add(-o.Want.LeaderTrial)
 			}
 		})},
-		{"every update is a revert", "before its trial has ended", blind(func(o *Observation) { o.Memory.StableRevision = o.Revision.Name })},
+		{"every update is a revert", "before its trial has ended", blind(func(o *Observation) { o.Memory.Update.StableRevision = o.Revision.Name })},
 		{"no update is a revert", "does not hand back", blind(stable(""))},
-		{"a late revert is an update", "a revert", blind(func(o *Observation) { o.Memory.PreviousRevision = "" })},
-		{"a successful hand-back is not repeated", "does not hand back", blind(func(o *Observation) { o.Memory.HandBackSucceeded, o.Handoff = false, nil })},
-		{"a failed hand-back is repeated", "hands back twice", blind(func(o *Observation) { o.Memory.HandBackRequested = false })},
+		{"a late revert is an update", "a revert", blind(func(o *Observation) { o.Memory.Update.PreviousRevision = "" })},
+		{"a successful hand-back is not repeated", "does not hand back", blind(func(o *Observation) {
+			o.Handoff = nil
+			forgets(HandedBack, HandBackRequested)(o)
+		})},
+		{"a failed hand-back is repeated", "hands back twice", blind(forgets(HandBackRequested, Reverting))},
 		{"an interrupted trial continues", "an interrupted trial", blind(want(func(w *Want) { w.LeaderTrialSet = false }))},
 		{"unreachable observers are waited for", "that are down delay", blind(pods(func(p *Pod) { p.Silent = false }, observers...))},
 		{"the node of an observer's disk is ignored", "that are down delay", blind(claims(func(c *Claim) { c.PinnedTo = PinnedNode{} }, observers...))},
