@@ -95,11 +95,27 @@ func (c *conn) AwaitSent(unsent int) error {
 	return nil
 }
 
-// Delivered returns the bytes that have left the host, which stand for the acknowledged bytes of TCP_INFO.
+// Delivered returns the acknowledged bytes, as TCP_INFO does. What a host without a rate writes is acknowledged at once.
 func (c *conn) Delivered() int64 {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
-	return c.out.sent
+	s := c.out
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.congestion.receiveAcks()
+	return s.sent - int64(s.congestion.inFlight)
+}
+
+// Unacknowledged returns the written bytes that are not acknowledged yet, as the ioctl SIOCOUTQ does.
+func (c *conn) Unacknowledged() int {
+	s := c.out
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.congestion.receiveAcks()
+	return s.unsentBytes + s.congestion.inFlight
+}
+
+// Path returns the round trip without queues, and the size of a segment.
+func (c *conn) Path() (roundTrip time.Duration, segment int) {
+	return 2 * c.out.path.latency(), segmentBytes
 }
 
 func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }

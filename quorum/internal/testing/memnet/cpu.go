@@ -44,7 +44,8 @@ func (n *Network) host(ip netip.Addr) *host {
 }
 
 type host struct {
-	link link
+	link    link
+	inbound inbound
 
 	mu        sync.Mutex
 	cpu       CPU

@@ -5,7 +5,7 @@
 // Listen and Dial have the signatures of net.ListenConfig.Listen and net.Dialer.DialContext.
 // Connections have a delay, a bounded send buffer, and deadlines. A test can add host names, redirect
 // addresses, partition hosts, limit their sending rates, give their work a cost in CPU time, and count
-// their dials and bytes. No packet is lost, and connections have no slow start.
+// their dials and bytes. Only after SetQueue do connections start slowly, or lose packets.
 //
 // A goroutine that waits for a sync.Mutex stops the bubble's clock. If the mutex's holder waits for
 // the network, the test hangs, and its stack dump shows a blocked goroutine that is not marked

@@ -34,6 +34,35 @@ func (n *Network) SetRate(ip netip.Addr, rate Rate) {
 	l.rate = rate
 }
 
+// Queue is how a host with a rate queues its packets.
+type Queue int
+
+const (
+	// Ideal is the default. Connections share the rate equally, and have no congestion control.
+	Ideal Queue = iota
+	// PerConnection is like fq_codel: connections share the rate equally, and no packet is lost. They start slowly.
+	PerConnection
+	// Shared is like tc tbf: all packets wait in one queue, which drops them when it is full. Connections start slowly, and
+	// react to a drop as Reno does.
+	Shared
+)
+
+// SetQueue sets the queue of a host with a rate. Call it before the host sends anything large.
+func (n *Network) SetQueue(ip netip.Addr, queue Queue) {
+	l := &n.host(ip).link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = queue
+}
+
+// SetReceiveRate limits what a host receives from hosts that have a rate. Packets wait in a queue without a limit.
+func (n *Network) SetReceiveRate(ip netip.Addr, rate Rate) {
+	l := &n.host(ip).inbound
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rate = rate
+}
+
 // SetDelay sets how long data takes from each of two hosts to the other from now on. The default is the argument of New.
 func (n *Network) SetDelay(a, b netip.Addr, delay time.Duration) {
 	n.mu.Lock()
@@ -68,20 +97,55 @@ const (
 	queueTime = 25 * time.Millisecond
 	// segmentBytes is the smallest turn: the payload of one Ethernet frame.
 	segmentBytes = 1448
+	// burstBytes is what a Shared queue holds besides the bytes of queueTime.
+	burstBytes = 64 << 10
 )
 
 // link is a host's sending interface. It serves its streams in turns.
 type link struct {
 	mu      sync.Mutex // taken after the mutex of a stream
 	rate    Rate
+	queue   Queue
 	waiting []*stream
-	busy    bool // a timer will call turn
+	busy    bool      // a timer will call turn
+	emptyAt time.Time // when the last packet leaves a Shared queue
 }
 
-func (l *link) currentRate() Rate {
+func (l *link) settings() (Rate, Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.rate
+	return l.rate, l.queue
+}
+
+// enqueue adds a packet to a Shared queue, and returns after how long it has left. It fails if the queue is full.
+func (l *link) enqueue(bytes int) (delay time.Duration, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delay = max(time.Until(l.emptyAt), 0) + l.rate.Time(int64(bytes))
+	if delay > queueTime+l.rate.Time(burstBytes) {
+		return 0, false
+	}
+	l.emptyAt = time.Now().Add(delay)
+	return delay, true
+}
+
+// inbound is a host's receiving interface.
+type inbound struct {
+	mu      sync.Mutex // taken after the mutex of a stream
+	rate    Rate
+	emptyAt time.Time
+}
+
+// pass returns after how long the host has a packet that reaches its interface after a delay.
+func (l *inbound) pass(bytes int, delay time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rate == 0 {
+		return delay
+	}
+	delay = max(time.Until(l.emptyAt), delay) + l.rate.Time(int64(bytes))
+	l.emptyAt = time.Now().Add(delay)
+	return delay
 }
 
 // add gives a stream a turn after those that are waiting.

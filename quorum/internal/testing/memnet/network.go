@@ -235,9 +235,9 @@ func (n *Network) resolve(address string) (netip.AddrPort, error) {
 
 // newStream creates one direction of a connection. The caller holds mu.
 func (n *Network) newStream(r route) *stream {
-	s := &stream{route: r, path: n.path(r), sendBuffer: bufferBytes, held: n.cuts[r]}
+	s := &stream{route: r, path: n.path(r), sendBuffer: bufferBytes, held: n.cuts[r], congestion: newCongestion()}
 	if r.from != r.to {
-		s.link = &n.host(r.from).link
+		s.link, s.receiver = &n.host(r.from).link, &n.host(r.to).inbound
 	}
 	s.changed = sync.NewCond(&s.mu)
 	n.streams[s] = true

@@ -21,7 +21,9 @@ const (
 type stream struct {
 	route route
 	path  *path
-	link  *link // nil if both ends are on one host
+	// These are nil if both ends are on one host.
+	link     *link
+	receiver *inbound
 
 	mu                          sync.Mutex
 	changed                     *sync.Cond
@@ -29,6 +31,7 @@ type stream struct {
 	unsent                      []chunk // written, and waiting for the link
 	unsentBytes                 int
 	sent                        int64
+	congestion                  congestion
 	scheduled                   bool     // the link will call transmit
 	packets                     []packet // sent, and not yet read
 	buffered                    int      // bytes in packets
@@ -124,7 +127,8 @@ func (s *stream) rate() Rate {
 	if s.link == nil {
 		return 0
 	}
-	return s.link.currentRate()
+	rate, _ := s.link.settings()
+	return rate
 }
 
 // direct reports whether new data leaves the host at once. The caller of this and the following methods holds mu.
@@ -159,39 +163,83 @@ func (s *stream) send(data []byte, delay time.Duration) {
 	wakeAfter(delay, s.changed)
 }
 
-// schedule asks the link for a turn, if the stream can use one.
+// schedule sends what a Shared queue takes. With another queue it asks the link for a turn, if the stream can use one.
 func (s *stream) schedule() {
-	if !s.scheduled && s.sendable() {
+	if s.scheduled || s.sendable() <= 0 {
+		return
+	}
+	rate, queue := s.link.settings()
+	if queue != Shared {
 		s.scheduled = true
 		s.link.add(s)
+		return
+	}
+	for room := s.sendable(); room > 0; room = s.sendable() {
+		n := min(len(s.unsent[0].data), room, max(rate.bytesIn(turnTime), segmentBytes))
+		delay, ok := s.link.enqueue(n)
+		if !ok {
+			s.scheduleAfter(s.congestion.drop())
+			return
+		}
+		s.sendUnsent(n, delay)
 	}
 }
 
-// sendable reports whether the stream has data, and its receiver has room for it.
-func (s *stream) sendable() bool {
-	if len(s.unsent) == 0 || s.held || s.reset || s.readerClosed {
-		return false
+func (s *stream) scheduleAfter(d time.Duration) {
+	if d > 0 {
+		time.AfterFunc(d, func() { s.update(func() {}) })
 	}
-	window := min(receiveBytes+s.rate().bytesIn(s.path.latency()), bufferBytes)
-	return s.buffered < window
+}
+
+// sendable returns how many bytes the stream may send now. It is not positive if it has none, or a window is full.
+func (s *stream) sendable() int {
+	if len(s.unsent) == 0 || s.held || s.reset || s.readerClosed {
+		return 0
+	}
+	rate, queue := s.link.settings()
+	room := min(receiveBytes+rate.bytesIn(s.path.latency()), bufferBytes) - s.buffered
+	switch {
+	case room <= 0:
+		return 0
+	case queue == Ideal:
+		return bufferBytes
+	}
+	if room = min(room, s.congestion.room()); room < min(segmentBytes, s.unsentBytes) {
+		return 0 // TCP avoids small segments
+	}
+	return room
+}
+
+// sendUnsent sends the first n bytes of the first unsent chunk, which have left the host after a delay.
+func (s *stream) sendUnsent(n int, delay time.Duration) {
+	c := &s.unsent[0]
+	delay = s.receiver.pass(n, max(delay, time.Until(c.ready)))
+	s.send(c.data[:n], delay)
+	c.data = c.data[n:]
+	s.unsentBytes -= n
+	if len(c.data) == 0 {
+		s.unsent[0] = chunk{} // lets the garbage collector free the data
+		s.unsent = s.unsent[1:]
+	}
+
+	roundTrip := delay + 2*s.path.latency()
+	s.congestion.receiveAcks()
+	s.congestion.acks = append(s.congestion.acks, ack{arrives: time.Now().Add(roundTrip), bytes: n})
+	s.congestion.inFlight += n
+	if _, queue := s.link.settings(); queue != Ideal {
+		s.scheduleAfter(roundTrip)
+	}
 }
 
 // transmit is the stream's turn on the link. It takes mu, sends at most limit bytes, and returns how long they occupy the link.
 func (s *stream) transmit(limit int, rate Rate) (took time.Duration) {
 	s.update(func() {
 		s.scheduled = false
-		for sent := 0; sent < limit && s.sendable(); {
-			c := &s.unsent[0]
-			n := min(len(c.data), limit-sent)
+		for sent := 0; sent < limit && s.sendable() > 0; {
+			n := min(len(s.unsent[0].data), limit-sent, s.sendable())
 			sent += n
 			took = rate.Time(int64(sent))
-			s.send(c.data[:n], max(took, time.Until(c.ready)))
-			c.data = c.data[n:]
-			s.unsentBytes -= n
-			if len(c.data) == 0 {
-				s.unsent[0] = chunk{} // lets the garbage collector free the data
-				s.unsent = s.unsent[1:]
-			}
+			s.sendUnsent(n, took)
 		}
 	})
 	return took
