@@ -353,7 +353,8 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	}
 	switch {
 	case len(found) == 0 && directory.IsZero():
-		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: start it as an observer", id, v.LeaderID)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: start it as an observer, or let it finish downloading a snapshot",
+			id, v.LeaderID)}
 	case len(found) == 0:
 		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: start it as an observer", id,
 			v.LeaderID, directory)}

@@ -273,8 +273,8 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 		edit func(*fakeLeader)
 		says string
 	}{
-		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: start it as an observer; the voters are unchanged"},
-		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: start it as an observer; the voters are unchanged"},
+		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: start it as an observer, or let it finish downloading a snapshot; the voters are unchanged"},
+		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: start it as an observer, or let it finish downloading a snapshot; the voters are unchanged"},
 		{
 			"two directories", 3, func(l *fakeLeader) { l.state.Observers = append(l.state.Observers, fresh(3, dirB)) },
 			"add voter 3: time is up: node 3 was just seen with directories " + dirA.String() + " and " + dirB.String() + ": give --directory-id, or stop one of them; the voters are unchanged",

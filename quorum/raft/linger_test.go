@@ -131,25 +131,12 @@ func TestObserversGetNoRecordsThatDoNotCommit(t *testing.T) {
 	wantAnswers(t, "the commit", fetch(m, 2, 2, n.log.end), 2, 8, 9, 100)
 }
 
-func TestFutureVoterIsNotOptional(t *testing.T) {
+func TestOnlyAVotersNodeIDGoesFirst(t *testing.T) {
 	m, n := leaderOf(t)
-	optional := func(id NodeID) bool { return fetch(m, id, ConnID(id), n.log.end-1)[0].Result.(FetchResponse).Optional }
-	if !optional(7) {
-		t.Fatal("an observer's records are not optional")
+	if !fetch(m, 7, 7, n.log.end-1)[0].Result.(FetchResponse).Optional {
+		t.Error("an observer's records are not optional")
 	}
-	lagging := n.leader.observers[0].key
-	n.Step(n.now, Inbound{ID: 50, Request: AddRaftVoterRequest{Voter: lagging, Endpoints: []Endpoint{{Name: n.cfg.Listener, Host: "seven", Port: 9093}}}})
-	if r := m.take().answers[0].Result.(AddRaftVoterResponse); r.Error != RequestTimedOut {
-		t.Fatalf("got %+v, want a refusal because of the lag", r)
-	}
-	if optional(7) {
-		t.Error("the records of an observer that is being added are optional")
-	}
-	n.now = n.now.Add(2 * n.cfg.slowRetry())
-	if !n.leader.optional(n, lagging) {
-		t.Error("the observer still goes first, although the request was not repeated")
-	}
-	if n.leader.optional(n, ReplicaKey{ID: 2, DirectoryID: UUID{0xff}}) {
+	if n.leader.optional(ReplicaKey{ID: 2, DirectoryID: UUID{0xff}}) {
 		t.Error("the records for a voter's new disk are optional")
 	}
 }

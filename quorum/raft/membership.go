@@ -109,9 +109,6 @@ func (n *Node) onUpdateVoter(id RequestID, r UpdateRaftVoterRequest) {
 // onChange starts a change of one voter, or rejects it.
 func (n *Node) onChange(cluster *string, c *change) {
 	why := n.refuseChange(cluster, c)
-	if c.kind == ChangeAdd && why.code == RequestTimedOut && n.role == Leader {
-		n.leader.expectVoter(n, c.voter.Key)
-	}
 	switch {
 	case why.code != NoError:
 	case c.kind == ChangeRemove && n.awaitsSilence(c):
@@ -132,13 +129,6 @@ func (n *Node) onChange(cluster *string, c *change) {
 	}
 	if why.code != NoError {
 		n.answerChange(c, why)
-	}
-}
-
-// expectVoter lets an observer catch up before the others, because the request to add it will be repeated.
-func (l *leaderState) expectVoter(n *Node, key ReplicaKey) {
-	if i, known := l.observer(key); known {
-		l.observers[i].joiningUntil = n.now.Add(2 * n.cfg.slowRetry())
 	}
 }
 

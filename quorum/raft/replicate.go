@@ -23,7 +23,6 @@ type progress struct {
 	unreachableUntil Instant        // after failed probes, it is not chosen as a handoff target until then
 	served           Instant        // when its last Fetch was served
 	servedEnd        int64          // the end of the records that it could get at that time
-	joiningUntil     Instant        // until then an observer counts as a future voter, because a request has asked to add it
 
 	// These fields confirm barriers (see onBarrier). conn is the connection of the last Fetch response,
 	// and answered is the value of leaderState.clock when that response was sent. The next Fetch on the
@@ -101,7 +100,6 @@ func (l *leaderState) track(n *Node) {
 				// progress.
 				p.end, p.maxAcked = Unknown, Unknown
 			}
-			p.joiningUntil = 0
 			l.voters[v] = p
 		} else if p.lastFetch != Instant(Unknown) {
 			l.observers = append(l.observers, p)
@@ -398,7 +396,7 @@ func (l *leaderState) serve(n *Node, f parkedFetch) {
 	}
 	n.answer(f.id, FetchResponse{
 		Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start,
-		Offset: f.offset, End: max(end, f.offset), MaxBytes: f.maxBytes, Optional: l.optional(n, f.replica),
+		Offset: f.offset, End: max(end, f.offset), MaxBytes: f.maxBytes, Optional: l.optional(f.replica),
 	})
 }
 
@@ -420,14 +418,10 @@ func (l *leaderState) catchUpEnd(n *Node, k ReplicaKey) int64 {
 	return l.servedEnd(n, k)
 }
 
-// optional reports whether a replica is neither a voter nor known to become one. A replica with a voter's node id is that
-// voter's new disk.
-func (l *leaderState) optional(n *Node, k ReplicaKey) bool {
-	if _, votes := l.set.ByID(k.ID); votes {
-		return false
-	}
-	i, known := l.observer(k)
-	return !known || n.now >= l.observers[i].joiningUntil
+// optional reports whether a replica is not a voter. A replica with a voter's node id is that voter's new disk.
+func (l *leaderState) optional(k ReplicaKey) bool {
+	_, votes := l.set.ByID(k.ID)
+	return !votes
 }
 
 // advance recomputes the high watermark and completes what waited for it.

@@ -48,7 +48,7 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 		return FetchSnapshotResponse{Header: n.header(code)}
 	}
 	return FetchSnapshotResponse{
-		Header: n.header(NoError), Snapshot: r.Snapshot, Position: r.Position, Bytes: r.MaxBytes, Optional: n.leader.optional(n, r.Replica),
+		Header: n.header(NoError), Snapshot: r.Snapshot, Position: r.Position, Bytes: r.MaxBytes, Optional: n.leader.optional(r.Replica),
 	}
 }
 
