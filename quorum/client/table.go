@@ -89,7 +89,8 @@ type TableStatus struct {
 	Stale bool
 	// LastContact is when the table was last caught up with the member that it reads from. It advances
 	// about every second. It also stops if that member has lost its leader, because the member then stops
-	// serving readers within eight seconds.
+	// serving readers within eight seconds. It does not bound the age of the data at an observer, which can be
+	// many seconds behind while it waits for the leader's full link. Sync does.
 	LastContact time.Time
 	// Err is set while the table cannot follow the log for a reason that needs attention, such as a
 	// revoked password, ErrTooManyKeys or ErrReloading. The table keeps retrying.

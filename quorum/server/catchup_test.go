@@ -293,7 +293,7 @@ func TestReplacedVoterCopiesASnapshotUnderWrites(t *testing.T) {
 func TestQuorumGrowsFromOneVoterUnderWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRush(t, 1)
-		r.keepWriting(2 * time.Second)
+		r.keepWriting(6 * time.Second) // the six replicas can catch up only if their copies fit into half of the link
 		joining := []*testMember{r.startEmpty(1), r.startEmpty(2)}
 		r.startObservers(4)
 		r.startTables(10)

@@ -302,7 +302,8 @@ func TestSlowReceiversDelayNoOtherForLong(t *testing.T) {
 
 func TestWaitingReaderGetsAnEmptyResponseAndSmallOnesPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newLinked(t, 30, "client.read.replicas=leader")
+		c := newLinked(t, 0, "client.read.replicas=leader")
+		c.tables(30)
 		large, _ := c.write("app/large", largeSize)
 		time.Sleep(100 * time.Millisecond)
 		for _, size := range []int{100, 60 << 10, 200 << 10} { // the last waits only for the transfer in progress
@@ -332,11 +333,12 @@ func TestWaitingReaderGetsAnEmptyResponseAndSmallOnesPass(t *testing.T) {
 	})
 }
 
-func TestVoterIsAddedUnderConstantWritesBesideObservers(t *testing.T) {
+func TestVoterIsAddedUnderConstantWritesBesideTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newLinked(t, 6)
-		for i := range 8 { // a backlog of many seconds for the observers
-			c.write(fmt.Sprint("large", i), largeSize)
+		c := newLinked(t, 0, "client.read.replicas=leader")
+		c.tables(30)
+		for i := range 8 { // a backlog of more than a minute for the Tables
+			c.write(fmt.Sprint("app/", i), largeSize)
 		}
 		m := c.addMember(3, []string{"controller.quorum.auto.join.enable=true"})
 		m.Format(1, nil)
@@ -349,6 +351,31 @@ func TestVoterIsAddedUnderConstantWritesBesideObservers(t *testing.T) {
 		}
 		if epoch := c.status(c.leader()).Epoch; epoch != c.epoch {
 			t.Errorf("the epoch rose from %d to %d", c.epoch, epoch)
+		}
+	})
+}
+
+// kafka-go takes the response to a Fetch that got no turn for a change of leader, and asks again on a new connection.
+func TestReaderThatReconnectsKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readers, writes = 20, 4
+		c := newLinked(t, 0, "client.read.replicas=leader")
+		tables := c.tables(readers)
+		first, _ := c.write("app/0", largeSize)
+		for i := 1; i < writes; i++ {
+			c.write(fmt.Sprint("app/", i), largeSize)
+		}
+		for refused := 0; ; refused++ {
+			p := newWire(t, c.lead).request("app", fetchFrom(first, 10)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+			switch {
+			case allGot(tables, "app/2"):
+				t.Fatalf("all Tables have three writes, and the reader got its first after %d connections, or not at all", refused+1)
+			case len(p.RecordBatches) > 0 && refused == 0:
+				t.Fatal("the reader did not have to wait")
+			case len(p.RecordBatches) > 0:
+				return
+			}
+			time.Sleep(100 * time.Millisecond)
 		}
 	})
 }

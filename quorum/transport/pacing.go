@@ -12,7 +12,7 @@ type Pacing struct {
 	// Yield, if set, is called before each part of the response is written, and may block. The kernel then buffers little of
 	// the response, so that a pause takes effect soon. Yield returns the bytes per second for which to size the window
 	// (see window.go), or 0 for no window.
-	Yield func() (linkRate float64)
+	Yield func() (windowRate float64)
 	// Done is called once, when nearly all of the response has left the host, or the connection has failed.
 	Done func()
 }
@@ -26,6 +26,7 @@ const (
 
 // memorySocket is a connection of a network in memory, which imitates the socket options that this file needs.
 type memorySocket interface {
+	windowedSocket
 	SetWriteBuffer(unsent int) error
 	AwaitSent(unsent int) error
 	Delivered() int64
@@ -48,8 +49,10 @@ func (c *Conn) sendPaced(frame net.Buffers, s Section, p Pacing) error {
 	if p.Yield != nil && c.unsentLimit == 0 {
 		c.unsentLimit = unsentWhileYielding
 		c.limitUnsent(c.unsentLimit)
-		if raw := c.rawSocket(); raw != nil {
-			c.window = newSendWindow(raw)
+		if m, ok := c.net.(memorySocket); ok {
+			c.window = &sendWindow{socket: m}
+		} else if raw := c.rawSocket(); raw != nil {
+			c.window = &sendWindow{socket: newKernelSocket(raw)}
 		}
 	}
 	if c.window != nil {
@@ -81,10 +84,10 @@ func (c *Conn) sendPaced(frame net.Buffers, s Section, p Pacing) error {
 type partFunc func(left int) int
 
 func (c *Conn) awaitPart(p Pacing, left int) int {
-	linkRate := p.Yield()
+	rate := p.Yield()
 	part := min(left, maxPart)
-	if c.window != nil && linkRate > 0 {
-		return c.window.await(linkRate, part)
+	if c.window != nil && rate > 0 {
+		return c.window.await(rate, part)
 	}
 	return part
 }

@@ -25,42 +25,61 @@ type path struct {
 	segment   int           // bytes
 }
 
-// window returns the bytes that may be unacknowledged on a link that sends that many bytes per second. It covers two round trips,
+// window returns the bytes that may be unacknowledged at a rate of that many bytes per second. It covers two round trips,
 // so that a distant receiver's rate can still grow.
-func (p path) window(linkRate float64) int {
-	return max(int(linkRate*(2*p.roundTrip+queueTarget).Seconds()), minWindow, minSegments*p.segment)
+func (p path) window(rate float64) int {
+	return max(int(rate*(2*p.roundTrip+queueTarget).Seconds()), minWindow, minSegments*p.segment)
 }
 
 // sendWindow limits the unacknowledged bytes of one connection. It belongs to the goroutine that writes.
 type sendWindow struct {
-	conn syscall.RawConn
-	// These functions set the fields below. They are made once, so that a part costs no allocation.
-	readPath, readUnacknowledged func(fd uintptr)
-
-	path           path // zero until the current response needs it
-	unacknowledged int
+	socket windowedSocket
+	path   path // zero until the current response needs it
 }
 
-func newSendWindow(conn syscall.RawConn) *sendWindow {
-	w := &sendWindow{conn: conn}
-	w.readPath = func(fd uintptr) { w.path = pathOf(fd) }
-	w.readUnacknowledged = func(fd uintptr) { w.unacknowledged = unacknowledged(fd) }
-	return w
+// windowedSocket is what a sendWindow needs to know of its connection. A closed one has no unacknowledged bytes.
+type windowedSocket interface {
+	Unacknowledged() int
+	Path() (roundTrip time.Duration, segment int)
 }
 
 // await waits until some of the wanted bytes fit into the window, and returns how many. It polls, because package net
-// has no event for acknowledgements. If the connection is closed, it returns at once, and the write then fails.
-func (w *sendWindow) await(linkRate float64, wanted int) (part int) {
+// has no event for acknowledgements.
+func (w *sendWindow) await(rate float64, wanted int) (part int) {
 	if w.path == (path{}) {
-		_ = w.conn.Control(w.readPath)
+		w.path.roundTrip, w.path.segment = w.socket.Path()
 	}
-	window := w.path.window(linkRate)
+	window := w.path.window(rate)
 	part = min(window/2, wanted)
-	for wait := time.Millisecond; wait <= maxWindowPoll; wait *= 2 {
-		if err := w.conn.Control(w.readUnacknowledged); err != nil || w.unacknowledged+part <= window {
-			break
-		}
+	for wait := time.Millisecond; wait <= maxWindowPoll && w.socket.Unacknowledged()+part > window; wait *= 2 {
 		time.Sleep(wait)
 	}
 	return part
+}
+
+// kernelSocket implements windowedSocket for TCP.
+type kernelSocket struct {
+	conn syscall.RawConn
+	// readUnacknowledged sets the field below. It is made once, so that a part costs no allocation.
+	readUnacknowledged func(fd uintptr)
+	unacknowledged     int
+}
+
+func newKernelSocket(conn syscall.RawConn) *kernelSocket {
+	s := &kernelSocket{conn: conn}
+	s.readUnacknowledged = func(fd uintptr) { s.unacknowledged = unacknowledged(fd) }
+	return s
+}
+
+func (s *kernelSocket) Unacknowledged() int {
+	if err := s.conn.Control(s.readUnacknowledged); err != nil {
+		return 0
+	}
+	return s.unacknowledged
+}
+
+func (s *kernelSocket) Path() (roundTrip time.Duration, segment int) {
+	var p path
+	_ = s.conn.Control(func(fd uintptr) { p = pathOf(fd) })
+	return p.roundTrip, p.segment
 }

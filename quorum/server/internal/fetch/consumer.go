@@ -22,6 +22,9 @@ type consumerFetch struct {
 // Consume serves a consumer's Fetch. filter is nil unless the consumer is a Table.
 func (s *Service) Consume(r *Request, read replica.Read, form Form, filter *wire.Filter) {
 	r.ticket = s.scheduler.ForConsumer(r.Conn)
+	if form == NeverEmpty { // see withoutTurn
+		r.ticket = s.scheduler.ForReconnectingConsumer(r.Conn, read.Offset)
+	}
 	r.setWait(s.member.Now(), read.MaxWait)
 	if filter != nil && filter.Prefix != "" && s.options.Keyed {
 		s.serveFiltered(r, read, filter)

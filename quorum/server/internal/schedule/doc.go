@@ -10,8 +10,9 @@
 //
 // Voters never wait. The Scheduler only learns of their large responses, so that it can make room for them.
 //
-// link.go is the pure model of the network, which needs no configured rate. turns.go queues the responses for it, ticket.go is
-// one request's side of that, and cpu.go limits the CPU time. See docs/adr/0045-consensus-goes-first-on-the-network.md.
+// Start with link.go, which decides how many responses may be sent at once. transfers.go measures them for it, and queue.go decides
+// which response is next. Those three are pure. turns.go adds the lock and the timers, ticket.go is one request's side, and
+// cpu.go limits the CPU time. See docs/adr/0045-consensus-goes-first-on-the-network.md.
 //
 // Do not rely on this package: it may change with any release.
 package schedule

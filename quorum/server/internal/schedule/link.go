@@ -2,246 +2,200 @@ package schedule
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// link is a model of the member's sending interface. It tells whether another transfer may begin.
+// This file decides how many responses may be sent at once. A turn is the permission to send one.
 //
-// Transfers that share a full link finish no sooner together than one after the other. They only slow the voters, and each
-// other into their receivers' timeouts. So a transfer begins when those before it are nearly sent.
+// The member cannot know the rate of its link, and a slow transfer proves nothing: its receiver may be slow, distant or frozen.
+// But more transfers raise the total rate unless they share a bottleneck. So the member experiments, in rounds:
 //
-// But a transfer may also take long because its receiver is slow, distant or frozen. The link is then not full, and the
-// transfer must not keep others waiting. The model tells these cases apart by comparing what the receivers acknowledge with the
-// highest rate that it has seen.
-type link struct {
-	capacity   float64 // estimated bytes per second
-	recent     float64 // bytes per second at the last measurement
-	strained   bool    // that measurement found a long transfer in motion
-	transfers  []*transfer
-	backlog    [lanes]int64 // the bytes that the transfers of each lane have left, without the slow ones
-	measuredAt raft.Instant
-	samples    int // counts the measurements
-	// ended are the transfers whose last bytes may still be on their way. They use the link, so they are measured.
-	ended []*transfer
-}
+//   - After each round, it doubles the turns.
+//   - If the added transfers only take their rate from the others, the link is full. The member then takes turns away for as long as
+//     the total rate holds, and voters go first. A transfer that loses its turn pauses, so an overshoot ends at once.
+//   - That evidence ends when the total rate changes, and expires in any case. The doubling then resumes.
+//
+// Only the evidence holds a response back, and holding back too much lowers the total rate, which ends the evidence. So an error
+// cannot confirm itself.
+const (
+	// A round lasts minRound, so that 128 receivers are sending after a third of a second. If it has carried less than roundBytes, it
+	// lasts maxRound instead, because the kernel sends and acknowledges up to 64 KiB at once.
+	minRound   = 50 * time.Millisecond
+	maxRound   = 100 * time.Millisecond
+	roundBytes = 200 << 10
 
-// lane is a class of transfers. Those of one lane wait for each other and for the voters, but not for the third lane.
+	// tolerance is how far the total rate may vary between rounds and still count as the same. It is also the most bandwidth that
+	// the evidence can leave unused.
+	tolerance = 0.2
+	// minAdded is the part of the total rate that the added transfers must carry for an experiment to count. It exceeds the
+	// tolerance, so that pausing them on a link that is not full shows as a change of the rate.
+	minAdded = 0.25
+
+	// The first evidence lasts for minHold, because TCP's slow start or a stall of the CPU can look like a full link for a round or two.
+	// Each confirmation doubles that, up to maxHold, which covers the longest transfer to voters that the default fetch timeout allows.
+	minHold = 200 * time.Millisecond
+	maxHold = 1600 * time.Millisecond
+
+	// initialBytes may begin together before there is any measurement, so that a few small responses wait for no round. It is
+	// about twice the queue of a link of 20 Mbit/s.
+	initialBytes = 256 << 10
+
+	// yieldFor is the age after which one transfer continues beside the voters. Receivers before 0.7.0 have fixed timeouts. With
+	// the longest wait for a turn, it leaves them a second.
+	yieldFor = 500 * time.Millisecond
+	// pauseFor is the interval at which a paused transfer sends its smallest part, 8 KiB. That exceeds transport.MinBytesPerSecond,
+	// so the receiver does not time out.
+	pauseFor = 400 * time.Millisecond
+)
+
+// lane is a class of transfers with its own turns, so that a medium response never waits for a large one.
 type lane int
 
 const (
-	voterLane  lane = iota // never waits
+	voterLane  lane = iota // needs no turn
 	mediumLane             // at most MediumBytes
 	largeLane
 	lanes
 )
 
-// transfer is one response, from the beginning of its turn until it is sent.
-type transfer struct {
-	lane lane
-	left int64 // bytes that are not acknowledged yet
+var readerLanes = []lane{mediumLane, largeLane}
 
-	delivered func() int64 // counts the acknowledged bytes of the connection; nil until the response has been read
-	counted   int64        // its latest result
-	began     raft.Instant // when the response was handed to the connection
-	yielding  bool         // it pauses for the voters now
-	yielded   bool         // it has paused since the last measurement
-
-	slow      bool    // its receiver limits it, and not the link
-	rate      float64 // bytes per second at the last measurement
-	rateAlone float64 // of a slow transfer: its rate before the latest transfer began beside it
-}
-
-const (
-	// measureEvery is the interval of measurements. A slow receiver delays the next one for about that long.
-	measureEvery = 100 * time.Millisecond
-	// initialCapacity is low, because too high an estimate would start too many transfers. One fast transfer corrects it.
-	initialCapacity = 2 << 20
-	// trustedCapacity is the most that an earlier measurement counts for, because the link's rate may have dropped since.
-	trustedCapacity = 64 << 20
-	// overlap is how long before the end of the backlog the next transfer may begin, so that the link is never idle.
-	overlap = 20 * time.Millisecond
-	// mediumBacklog is the least backlog that the medium lane allows. Its transfers take a few round trips, whatever the link's rate.
-	mediumBacklog = 512 << 10
-	// patience is how long a transfer counts as limited by the link, for each transfer in progress. The estimate may be too low, and
-	// only another transfer can show that.
-	patience = 2 * time.Second
-	// probeEvery is the number of measurements after which pacingRate tests a higher rate.
-	probeEvery = 5
-)
-
-// hasRoom reports whether a transfer of that lane may begin.
-func (l *link) hasRoom(in lane) bool {
-	allowed := l.window()
-	if in == mediumLane {
-		allowed = max(allowed, mediumBacklog)
+func laneOf(size int) lane {
+	if size <= MediumBytes {
+		return mediumLane
 	}
-	return !l.votersFillIt() && float64(l.backlog[in]) <= allowed
+	return largeLane
 }
 
-// votersFillIt reports whether the voters need the whole link now.
-func (l *link) votersFillIt() bool {
-	return float64(l.backlog[voterLane]) > l.window()
+// traffic is what some transfers did in one round. The counts are averages over the round.
+type traffic struct {
+	rate   float64 // acknowledged bytes per second
+	moving float64 // transfers whose receivers acknowledged something
+	turns  float64 // turns in use
 }
 
-// window returns the backlog that the link is expected to send within overlap. While transfers take long, only the current rate counts. Too
-// high an estimate then adds one transfer for each measurement, and not all that wait.
-func (l *link) window() float64 {
-	assumed := float64(trustedCapacity)
-	if l.strained {
-		assumed = initialCapacity
-	}
-	return min(l.capacity, max(l.recent, assumed)) * overlap.Seconds()
+// experiment is the state of one lane's search for the fewest turns that the link needs. The zero value knows nothing.
+type experiment struct {
+	turns int
+
+	// The reference for the next rounds: a total rate, and the fewest transfers of all lanes that have reached about that rate.
+	rate, fewest float64
+	// outlier says that the last round was the first at another rate. One round alone does not replace the reference.
+	outlier bool
+
+	full      bool // there is evidence that the link is full
+	fullUntil raft.Instant
+	hold      time.Duration // how long the latest evidence lasts; 0 if there was none at this rate
 }
 
-// pacingRate returns the rate for which transfers size their windows, or 0 for no limit.
-//
-// A link that carries less than half of its capacity has no queue to keep short, and a window may be what holds it back. A window can
-// also hide that the capacity is too low, for example behind a neighbor's queue. So it is doubled now and then.
-func (l *link) pacingRate() float64 {
+// update takes the traffic of the lane and of the whole link, and sets the turns for the next round.
+func (e *experiment) update(now raft.Instant, own, total traffic, votersWait bool) {
+	fell, rose := total.rate < e.rate*(1-tolerance), total.rate > e.rate/(1-tolerance)
+	e.outlier = !e.outlier && (fell || (rose && e.full))
 	switch {
-	case l.recent < l.capacity/2:
-		return 0
-	case l.samples%probeEvery == 0:
-		return 2 * l.capacity
+	case e.outlier:
+	case !e.full && !fell && e.gainedLittle(own, total):
+		e.hold = min(max(2*e.hold, minHold), maxHold)
+		if votersWait { // another experiment would delay their commit
+			e.hold = maxHold
+		}
+		e.full, e.fullUntil = true, now.Add(e.hold)
+	case fell || rose:
+		*e = experiment{rate: total.rate, fewest: total.moving}
+	default:
+		e.fewest = min(e.fewest, total.moving)
+		e.full = e.full && now < e.fullUntil
 	}
-	return l.capacity
-}
 
-// add reserves the link for a response of about that size.
-func (l *link) add(in lane, size int) *transfer {
-	t := &transfer{lane: in}
-	l.transfers = append(l.transfers, t)
-	l.setLeft(t, int64(size))
-	return t
-}
-
-// begin starts measuring a transfer, whose size is now known.
-func (l *link) begin(now raft.Instant, t *transfer, size int, delivered func() int64) {
-	t.delivered, t.counted, t.began = delivered, delivered(), now
-	l.setLeft(t, int64(size))
-}
-
-func (l *link) remove(t *transfer) {
-	l.setSlow(t, true) // takes it out of the backlog
-	if t.delivered != nil {
-		l.ended = append(l.ended, t)
+	if e.full && !e.outlier {
+		e.turns = int(own.turns * 2 / 3) // slower than the doubling, because bytes in flight delay the effect
+	} else {
+		e.turns = int(math.Round(own.turns * 2))
 	}
-	l.transfers = slices.DeleteFunc(l.transfers, func(other *transfer) bool { return other == t })
 }
 
-func (l *link) setSlow(t *transfer, slow bool) {
-	left := t.left
-	l.setLeft(t, 0)
-	t.slow = slow
-	l.setLeft(t, left)
-}
-
-func (l *link) setLeft(t *transfer, left int64) {
-	if !t.slow {
-		l.backlog[t.lane] += left - t.left
+// gainedLittle reports whether the transfers that the lane has added since the reference took most of their rate from other transfers.
+func (e *experiment) gainedLittle(own, total traffic) bool {
+	if own.moving == 0 {
+		return false
 	}
-	t.left = left
+	added := own.rate * min((total.moving-e.fewest)/own.moving, 1)
+	return added >= minAdded*total.rate && total.rate-e.rate < added/2
 }
 
-// progress returns the bytes that a transfer has delivered since the last call.
-func (l *link) progress(t *transfer) int64 {
-	bytes := min(max(t.delivered()-t.counted, 0), t.left) // a closed connection reports 0
-	t.counted += bytes
-	l.setLeft(t, t.left-bytes)
-	return bytes
+// link is the member's sending interface.
+type link struct {
+	transfers
+	experiments [lanes]experiment
 }
 
-// measure updates the estimate of the capacity, and finds the transfers that are slow.
+// measure ends the round if it is long enough. Call it every minRound until the link is idle.
 func (l *link) measure(now raft.Instant) {
-	measured, total := l.sample(now)
-	rates, moving, voters := 0.0, 0, 0
-	for _, t := range measured {
-		if t.slow && t.rate > 2*t.rateAlone { // a lost packet has held it back, and not its receiver
-			l.setSlow(t, false)
-		}
-		if t.rate > 0 {
-			rates += t.rate
-			moving++
-		}
-		if t.lane == voterLane {
-			voters++
-		}
+	if bytes := l.poll(); bytes > 0 && bytes < roundBytes && now < l.roundBegan.Add(maxRound) {
+		return
 	}
-	full := displaces(measured)
-	if full {
-		l.capacity = min(l.capacity/2, math.Sqrt(l.capacity*total)) // faster if it is far too high
+	byLane, total := l.endRound(now)
+	for _, in := range readerLanes {
+		l.experiments[in].update(now, byLane[in], total, l.sending[voterLane] > 0)
 	}
-	if voters >= 2 { // one voter may be slow, but what limits several is the link, whose rate may have dropped
-		l.capacity = min(l.capacity, initialCapacity)
-	}
-	l.capacity = max(l.capacity, total)
-	l.recent, l.strained = total, moving > 0
 	if l.isIdle() {
-		l.recent = 0
+		*l = link{} // the next receivers, and even the link's rate, may be different
 	}
+}
 
-	hasSpare := !full && max(total, rates) < l.capacity/2
-	found := false
-	for _, t := range measured {
-		overdue := now >= t.began.Add(patience*time.Duration(moving))
-		switch {
-		case full && t.lane == voterLane && t.rate > 0:
-			l.setSlow(t, false)
-		case !t.slow && (hasSpare || t.rate == 0 || overdue):
-			l.setSlow(t, true)
-			found = true
-		}
+// hasRoom reports whether another response of that size may begin.
+func (l *link) hasRoom(size int) bool {
+	in := laneOf(size)
+	turns := l.turns(in)
+	if !l.experiments[in].full {
+		turns = max(turns, initialBytes/size)
 	}
-	if found {
-		for _, t := range measured {
-			t.rateAlone = t.rate
+	return l.sending[in] < turns && l.paused[in] == 0 && !l.votersGoFirst(in)
+}
+
+// assignTurns gives a lane's turns to the oldest of its transfers, and pauses the others.
+func (l *link) assignTurns(now raft.Instant, in lane) {
+	turns, votersGoFirst := l.turns(in), l.votersGoFirst(in)
+	if votersGoFirst {
+		turns = 1
+	}
+	tooMany := votersGoFirst || (l.experiments[in].full && l.sending[in] > turns)
+	if !tooMany && (l.paused[in] == 0 || l.sending[in] >= turns) {
+		return
+	}
+	for _, t := range l.all {
+		switch {
+		case t.lane != in || t.phase == stalled || t.phase == ended:
+		case turns > 0 && (!votersGoFirst || now >= t.began.Add(yieldFor)):
+			turns--
+			l.setPhase(now, t, sending)
+		default:
+			l.setPhase(now, t, paused)
 		}
 	}
 }
 
-// sample returns the transfers that have run for long enough to have a rate, and the bytes per second that all have delivered.
-func (l *link) sample(now raft.Instant) (measured []*transfer, total float64) {
-	var bytes int64
-	l.ended = slices.DeleteFunc(l.ended, func(t *transfer) bool {
-		progress := l.progress(t)
-		bytes += progress
-		return t.left == 0 || progress == 0
-	})
-	for _, t := range l.transfers {
-		if t.delivered == nil {
-			continue
-		}
-		progress := l.progress(t)
-		bytes += progress
-		if ran := time.Duration(now - max(t.began, l.measuredAt)); ran >= measureEvery/2 && !t.yielded {
-			t.rate = float64(progress) / ran.Seconds()
-			measured = append(measured, t)
-		}
-		t.yielded = t.yielding
-	}
-	interval := max(time.Duration(now-l.measuredAt), measureEvery)
-	l.measuredAt = now
-	l.samples++
-	return measured, float64(bytes) / interval.Seconds()
-}
+func (l *link) turns(in lane) int { return max(l.experiments[in].turns, 1) }
 
-// isIdle reports whether there is nothing to measure.
-func (l *link) isIdle() bool { return len(l.transfers) == 0 && len(l.ended) == 0 }
+func (l *link) votersGoFirst(in lane) bool { return l.experiments[in].full && l.sending[voterLane] > 0 }
 
-// displaces reports whether the newer transfers have taken their rate mostly from those that seemed slow. Then the link limited those
-// after all, and the estimate is too high.
-func displaces(transfers []*transfer) bool {
-	var lost, gained float64
-	for _, t := range transfers {
-		switch {
-		case !t.slow:
-			gained += t.rate
-		case t.rate > 0:
-			lost += t.rateAlone - t.rate
-		}
+// needsParts reports whether a response must be written in parts, so that it can pause and has a window. That costs system calls,
+// which a medium response is spared until the link has been full.
+func (l *link) needsParts(in lane) bool { return in == largeLane || l.experiments[in].hold > 0 }
+
+// windowRate returns the rate for which a transfer sizes its window (see transport.Pacing), or 0 for no window. The window keeps
+// the link's queue short. It is lifted when the rate changes, because it may be the cause, for example behind a neighbor's queue.
+func (l *link) windowRate(t *transfer) float64 {
+	switch e := &l.experiments[t.lane]; {
+	case t.phase == paused:
+		return 1 // the smallest window
+	case e.outlier:
+		return 0
+	case e.full:
+		return e.rate / float64(max(l.sending[t.lane], 1))
+	default:
+		return e.rate
 	}
-	return lost > gained/2 && gained > lost/2
 }

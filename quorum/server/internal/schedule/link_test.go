@@ -1,181 +1,154 @@
 package schedule
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// receiver takes one response, at no more than its rate.
-type receiver struct {
-	rate     float64       // bytes per second
-	stall    time.Duration // it gets nothing for that long if it begins beside another, as if a full queue had dropped its packets
-	got      float64
-	transfer *transfer
-	began    time.Duration
-	ended    time.Duration
+// network is a fluid model of a link, whose transfers share its rate equally, up to their receivers' own rates. TestDelivery in package
+// server has packets and queues. These tests cover what changes in the middle of a delivery.
+type network struct {
+	link
+	now     raft.Instant
+	rate    func(elapsed time.Duration) float64 // bytes per second
+	waiting []*download
+	running []*download
+}
+
+type download struct {
+	size, got int64
+	rate      float64 // its receiver's; 0 is no limit
+	transfer  *transfer
 }
 
 const (
-	unlimited    = 1e12
-	responseSize = 4 << 20
+	tick     = 10 * time.Millisecond
+	megabyte = 1_000_000
 )
 
-// send gives the receivers their turns in order, on a link that shares its rate fairly. It returns the most transfers that ran at once.
-func send(l *link, rate float64, receivers []*receiver) (most int) {
-	const step = time.Millisecond
-	var running []*receiver
-	for elapsed := step; (len(receivers) > 0 || len(running) > 0) && elapsed < 10*time.Minute; elapsed += step {
-		for len(receivers) > 0 && l.hasRoom(largeLane) {
-			r := receivers[0]
-			r.transfer, r.began = l.add(largeLane, responseSize), elapsed
-			l.begin(raft.Instant(elapsed), r.transfer, responseSize, func() int64 { return int64(r.got) })
-			if len(running) == 0 {
-				r.stall = 0
+func steady(rate float64) func(time.Duration) float64 {
+	return func(time.Duration) float64 { return rate }
+}
+
+func (n *network) queue(count int, size int64, rate float64) {
+	for range count {
+		n.waiting = append(n.waiting, &download{size: size, rate: rate})
+	}
+}
+
+func (n *network) start(d *download, in lane) {
+	d.transfer = n.add(n.now, in)
+	d.transfer.begin(int(d.size), func() int64 { return d.got })
+	n.running = append(n.running, d)
+}
+
+func (n *network) step() {
+	n.assignTurns(n.now, largeLane)
+	for ; len(n.waiting) > 0 && n.hasRoom(int(n.waiting[0].size)); n.waiting = n.waiting[1:] {
+		n.start(n.waiting[0], largeLane)
+	}
+	var moving, rest []*download
+	for _, d := range n.running {
+		if d.transfer.phase != paused {
+			moving = append(moving, d)
+		}
+	}
+	for _, d := range moving {
+		rate := n.rate(time.Duration(n.now)) / float64(len(moving))
+		if d.rate > 0 {
+			rate = min(rate, d.rate)
+		}
+		d.got = min(d.got+int64(rate*tick.Seconds()), d.size)
+	}
+	n.now = n.now.Add(tick)
+	for _, d := range n.running {
+		if d.got == d.size {
+			n.setPhase(n.now, d.transfer, ended)
+		} else {
+			rest = append(rest, d)
+		}
+	}
+	n.running = rest
+	if time.Duration(n.now)%minRound == 0 {
+		n.measure(n.now)
+	}
+}
+
+// runUntil runs for at most a minute, and returns the time at its end.
+func (n *network) runUntil(done func() bool) time.Duration {
+	for !done() && time.Duration(n.now) < time.Minute {
+		n.step()
+	}
+	return time.Duration(n.now)
+}
+
+func (n *network) hasDelivered() bool {
+	return len(n.waiting) == 0 && n.sending[largeLane]+n.paused[largeLane] == 0
+}
+
+func TestTurnsFollowADropOfTheRate(t *testing.T) {
+	n := &network{rate: steady(1000 * megabyte)}
+	n.queue(1000, 2*megabyte, megabyte)
+	n.runUntil(func() bool { return n.sending[largeLane] >= 64 })
+	n.rate = steady(2 * megabyte)
+	dropped := time.Duration(n.now)
+	if took := n.runUntil(func() bool { return n.sending[largeLane] <= 4 }) - dropped; took > 3*time.Second {
+		t.Errorf("%d transfers still share the link after %v", n.sending[largeLane], took)
+	}
+}
+
+func TestTurnsFollowARiseOfTheRate(t *testing.T) {
+	n := &network{rate: steady(megabyte / 2)}
+	n.queue(100, megabyte, megabyte)
+	n.runUntil(func() bool { return n.experiments[largeLane].hold == maxHold })
+	n.rate = steady(1000 * megabyte)
+	rose := time.Duration(n.now)
+	if took := n.runUntil(n.hasDelivered) - rose; took > 2*time.Second {
+		t.Errorf("the receivers needed %v after the rise, and one alone needs 1s", took)
+	}
+}
+
+func TestCPULimitDoesNotHoldSlowReceiversBack(t *testing.T) {
+	for _, runs := range []time.Duration{10 * time.Millisecond, 50 * time.Millisecond} {
+		n := &network{rate: func(elapsed time.Duration) float64 {
+			if elapsed%(100*time.Millisecond) >= runs { // throttled for the rest of the period
+				return 0
 			}
-			receivers, running = receivers[1:], append(running, r)
-		}
-		most = max(most, len(running))
-		slices.SortStableFunc(running, func(a, b *receiver) int { return int(a.rate - b.rate) })
-		left := rate
-		moving := slices.DeleteFunc(slices.Clone(running), func(r *receiver) bool { return elapsed < r.began+r.stall })
-		for i, r := range moving {
-			share := min(r.rate, left/float64(len(moving)-i))
-			r.got += share * step.Seconds()
-			left -= share
-		}
-		running = slices.DeleteFunc(running, func(r *receiver) bool {
-			if r.got >= responseSize {
-				r.ended = elapsed
-				l.remove(r.transfer)
-			}
-			return r.ended > 0
-		})
-		if elapsed%measureEvery == 0 {
-			l.measure(raft.Instant(elapsed))
-		}
-	}
-	return most
-}
-
-func receiversAt(rate float64, n int) (all []*receiver) {
-	for range n {
-		all = append(all, &receiver{rate: rate})
-	}
-	return all
-}
-
-func TestFullLinkCarriesFewTransfersAtOnce(t *testing.T) {
-	for name, row := range map[string]struct {
-		estimate, rate float64
-		most           int
-	}{
-		"a first estimate":             {estimate: initialCapacity, rate: 25 << 20, most: 2},
-		"an estimate that is too high": {estimate: 150 << 20, rate: 10 << 20, most: 3},
-		"a very slow link":             {estimate: initialCapacity, rate: 512 << 10, most: 6},
-	} {
-		t.Run(name, func(t *testing.T) {
-			receivers := receiversAt(unlimited, 30)
-			most := send(&link{capacity: row.estimate}, row.rate, receivers)
-			took, need := receivers[len(receivers)-1].ended.Seconds(), float64(len(receivers))*responseSize/row.rate
-			if most > row.most || took == 0 || took > need*1.05 {
-				t.Errorf("%d transfers ran at once, and all took %.1f s; want at most %d, and %.1f s", most, took, row.most, need)
-			}
-		})
-	}
-}
-
-func TestSharpDropOfTheRateStartsFewTransfers(t *testing.T) {
-	for stall, want := range map[time.Duration]int{0: 3, 200 * time.Millisecond: 7} {
-		receivers := receiversAt(unlimited, 30)
-		for _, r := range receivers {
-			r.stall = stall
-		}
-		l := &link{capacity: 1 << 30}
-		const rate = 10 << 20
-		if most := send(l, rate, receivers); most > want || l.capacity > 2*rate {
-			t.Errorf("with a stall of %v, %d transfers ran at once, and the estimate is %.0f; want at most %d, and about %d",
-				stall, most, l.capacity, want, rate)
+			return 1000 * megabyte
+		}}
+		n.queue(100, megabyte/5, megabyte)
+		alone := 200 * time.Millisecond * (100 * time.Millisecond / runs)
+		if took := n.runUntil(func() bool { return len(n.waiting)+len(n.running) == 0 }); took > alone*3/2+time.Second {
+			t.Errorf("running for %v in each period, the receivers needed %v, and one alone %v", runs, took, alone)
 		}
 	}
 }
 
-func TestSlowReceiversDoNotHoldTheLink(t *testing.T) {
-	for name, row := range map[string]struct {
-		estimate, rate float64
-		slow           int
-		want           time.Duration
-	}{
-		"frozen":                          {estimate: initialCapacity, rate: 0, slow: 10, want: 1200 * time.Millisecond},
-		"slow":                            {estimate: 25 << 20, rate: 200 << 10, slow: 20, want: 2200 * time.Millisecond},
-		"faster than the first estimate":  {estimate: initialCapacity, rate: 1500 << 10, slow: 1, want: patience + 2*measureEvery},
-		"slower than half of an estimate": {estimate: initialCapacity, rate: 200 << 10, slow: 3, want: 500 * time.Millisecond},
-	} {
-		t.Run(name, func(t *testing.T) {
-			fast := &receiver{rate: unlimited}
-			send(&link{capacity: row.estimate}, 25<<20, append(receiversAt(row.rate, row.slow), fast))
-			if fast.ended == 0 || fast.began > row.want {
-				t.Errorf("the fast receiver's response began after %v and ended after %v, want a beginning within %v", fast.began, fast.ended, row.want)
-			}
-		})
-	}
-}
-
-func TestVotersShowThatTheRateHasDropped(t *testing.T) {
-	const rate = 5 << 20
-	l := &link{capacity: 1 << 30}
-	var delivered int64
-	for range 2 {
-		l.begin(0, l.add(voterLane, responseSize), responseSize, func() int64 { return delivered })
-	}
-	delivered = rate / 2 / int64(time.Second/measureEvery)
-	l.measure(raft.Instant(measureEvery))
-	if l.capacity > rate || l.hasRoom(largeLane) {
-		t.Errorf("the estimate is %.0f, and there is room: %t; want %d and no room", l.capacity, l.hasRoom(largeLane), rate)
-	}
-}
-
-func TestOnlyABusyLinkIsPaced(t *testing.T) {
-	l := &link{capacity: initialCapacity}
-	var delivered int64
-	l.begin(0, l.add(largeLane, responseSize), responseSize, func() int64 { return delivered })
-	if rate := l.pacingRate(); rate != 0 {
-		t.Errorf("the rate before a measurement is %.0f, which would slow a short transfer on a fast link", rate)
-	}
-	delivered = 1_000_000
-	l.measure(raft.Instant(measureEvery))
-	if rate := l.pacingRate(); rate != 10_000_000 {
-		t.Errorf("the rate is %.0f after 1 MB in 100 ms", rate)
-	}
-	l.measure(raft.Instant(2 * measureEvery))
-	if rate := l.pacingRate(); rate != 0 {
-		t.Errorf("the rate is %.0f while the only receiver is frozen", rate)
-	}
-}
-
-// The transport's window holds 8 ms of the pacing rate. If acknowledgements take longer, because of a neighbor's queue or a
-// throttled CPU, a transfer achieves less than that rate.
-func TestPacingFindsTheRateOfALinkWithLateAcknowledgements(t *testing.T) {
-	const linkRate, window, size, measurements = 100e6, 8 * time.Millisecond, 1 << 40, 300
-	for _, delay := range []time.Duration{5 * time.Millisecond, window, 12 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond} {
-		l := &link{capacity: initialCapacity}
-		delivered := 0.0
-		l.begin(0, l.add(largeLane, size), size, func() int64 { return int64(delivered) })
-		for i := range measurements {
-			rate := linkRate
-			switch paced := l.pacingRate(); {
-			case i == 0: // something else has limited the start
-				rate = initialCapacity
-			case paced > 0:
-				rate = min(rate, paced*window.Seconds()/delay.Seconds())
-			}
-			delivered += rate * measureEvery.Seconds()
-			l.measure(raft.Instant(time.Duration(i+1) * measureEvery))
+func TestSlowVoterDoesNotMakeAFreeLinkLookFull(t *testing.T) {
+	for _, voterRate := range []float64{megabyte / 10, megabyte, 20 * megabyte} {
+		n := &network{rate: steady(1000 * megabyte)}
+		n.start(&download{size: 1 << 40, rate: voterRate}, voterLane)
+		n.queue(100, megabyte, megabyte)
+		if took := n.runUntil(n.hasDelivered); took > 2*time.Second {
+			t.Errorf("beside a voter at %.0f bytes/s, the receivers needed %v, and one alone 1s", voterRate, took)
 		}
-		if share := delivered / (linkRate * measurements * measureEvery.Seconds()); share < 0.5 {
-			t.Errorf("with a delay of %v, a transfer got %.0f%% of the link", delay, 100*share)
-		}
+	}
+}
+
+func TestReceiversAdvanceWhileVotersFillTheLink(t *testing.T) {
+	n := &network{rate: steady(3 * megabyte)}
+	voters := []*download{{size: 1 << 40}, {size: 1 << 40}}
+	for _, d := range voters {
+		n.start(d, voterLane)
+	}
+	n.queue(10, megabyte, 0)
+	took := n.runUntil(n.hasDelivered)
+	if !n.hasDelivered() {
+		t.Fatalf("%d receivers still wait after %v", len(n.waiting), took)
+	}
+	if share := float64(voters[0].got+voters[1].got) / (3 * megabyte * took.Seconds()); share < 2.0/3 {
+		t.Errorf("the voters got %.2f of the link, want at least two thirds", share)
 	}
 }

@@ -33,13 +33,11 @@ type Scheduler struct {
 	commits commits
 	isVoter atomic.Bool
 
-	mu        sync.Mutex
-	link      link
-	queues    [lanes]queue
-	cpu       cpuBudget
-	measuring bool          // a timer will call measure
-	resuming  bool          // a timer will call grant, when the CPU budget allows more
-	relieved  chan struct{} // closed when the voters no longer fill the link; nil if no transfer waits for that
+	mu       sync.Mutex
+	link     link
+	queues   [lanes]queues
+	cpu      cpuBudget
+	resuming bool // a timer will call grant, when the CPU budget allows more
 }
 
 // New returns a Scheduler whose waits end when done is closed.
@@ -47,7 +45,7 @@ func New(reader replica.Reader, now func() raft.Instant, done <-chan struct{}) *
 	return &Scheduler{
 		reader: reader, now: now, done: done,
 		small: make(chan struct{}, maxReading), large: make(chan struct{}, maxReading), decoding: make(chan struct{}, decodingSlots()),
-		searching: make(chan struct{}, 1), link: link{capacity: initialCapacity},
+		searching: make(chan struct{}, 1),
 	}
 }
 

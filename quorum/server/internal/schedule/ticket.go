@@ -19,18 +19,25 @@ const (
 type Ticket struct {
 	of       *Scheduler
 	conn     *transport.Conn
-	consumer bool
+	receiver receiver
 	turn     *transfer // nil without a turn
 }
 
 // ForConsumer returns a Ticket for a Table or a Kafka consumer.
 func (s *Scheduler) ForConsumer(conn *transport.Conn) Ticket {
-	return Ticket{of: s, conn: conn, consumer: true}
+	return Ticket{of: s, conn: conn, receiver: receiver{class: consumers, kept: &conn.Place}}
+}
+
+// ForReconnectingConsumer is ForConsumer for a client that opens a new connection whenever its Fetch from that offset gets no turn.
+func (s *Scheduler) ForReconnectingConsumer(conn *transport.Conn, offset int64) Ticket {
+	return Ticket{of: s, conn: conn, receiver: receiver{class: consumers, offset: offset}}
 }
 
 // ForObserver returns a Ticket for an observer or the backup. These must keep up with any rate of appends, so the CPU budget does
 // not apply to them.
-func (s *Scheduler) ForObserver(conn *transport.Conn) Ticket { return Ticket{of: s, conn: conn} }
+func (s *Scheduler) ForObserver(conn *transport.Conn) Ticket {
+	return Ticket{of: s, conn: conn, receiver: receiver{class: replicas, kept: &conn.Place}}
+}
 
 // TryTurn reports whether a response of that size may be sent now. It takes a turn if it needs one and one is free.
 func (t *Ticket) TryTurn(size int) bool {
@@ -38,14 +45,14 @@ func (t *Ticket) TryTurn(size int) bool {
 		return true
 	}
 	t.Release()
-	t.turn = t.of.tryTurn(size, t.consumer)
+	t.turn = t.of.tryTurn(t.receiver, size)
 	return t.turn != nil
 }
 
 // AwaitTurn blocks until a response of that size may be sent. Call it after TryTurn has failed. At the deadline it returns
-// ErrBusy, and the connection keeps its place for its next request.
+// ErrBusy, and the receiver keeps its place for its next request.
 func (t *Ticket) AwaitTurn(size int, deadline raft.Instant) (err error) {
-	t.turn, err = t.of.awaitTurn(t.conn, size, t.consumer, deadline)
+	t.turn, err = t.of.awaitTurn(t.receiver, size, deadline)
 	return err
 }
 

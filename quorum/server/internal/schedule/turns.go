@@ -1,73 +1,28 @@
 package schedule
 
 import (
-	"slices"
-	"sort"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// queue holds the responses of one lane that wait for a turn. It is a fair queue: they go in the order in which they would
-// finish if they shared the link equally. So a short response passes long ones, and none waits forever.
-type queue struct {
-	waiting []*waiter // by place
-	served  int64     // the bytes that each receiver would have got so far, had it been waiting all the time
-}
-
-type waiter struct {
-	place    int64
-	size     int
-	consumer bool           // its bytes count for the CPU budget
-	granted  chan *transfer // capacity 1, so that grant does not block
-}
-
-// enqueue adds a waiter. A receiver whose previous request has timed out keeps its place.
-func (q *queue) enqueue(w *waiter, conn *transport.Conn) {
-	w.place = q.served + int64(w.size)
-	// The connection stores the place together with its lane.
-	in := int64(laneOf(w.size))
-	if earlier := conn.Place.Load(); earlier%int64(lanes) == in {
-		w.place = min(w.place, earlier/int64(lanes))
-	}
-	conn.Place.Store(w.place*int64(lanes) + in)
-	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].place > w.place })
-	q.waiting = slices.Insert(q.waiting, i, w)
-}
-
-// remove reports whether the waiter was still in the queue.
-func (q *queue) remove(w *waiter) bool {
-	i := slices.Index(q.waiting, w)
-	if i >= 0 {
-		q.waiting = slices.Delete(q.waiting, i, i+1)
-	}
-	return i >= 0
-}
-
-func laneOf(size int) lane {
-	if size <= MediumBytes {
-		return mediumLane
-	}
-	return largeLane
-}
-
 // tryTurn returns a transfer if the link has room and no response is waiting, or else nil.
-func (s *Scheduler) tryTurn(size int, consumer bool) *transfer {
+func (s *Scheduler) tryTurn(r receiver, size int) *transfer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	in, w := laneOf(size), waiter{size: size, consumer: consumer}
-	if len(s.queues[in].waiting) > 0 || !s.link.hasRoom(in) || !s.affords(&w) {
+	w := waiter{receiver: r, size: size}
+	if !s.queues[laneOf(size)].isEmpty() || !s.link.hasRoom(size) || !s.affords(&w) {
 		return nil
 	}
-	return s.admit(in, &w)
+	return s.admit(&w)
 }
 
 // awaitTurn waits for a transfer.
-func (s *Scheduler) awaitTurn(conn *transport.Conn, size int, consumer bool, deadline raft.Instant) (t *transfer, err error) {
-	q, w := &s.queues[laneOf(size)], &waiter{size: size, consumer: consumer, granted: make(chan *transfer, 1)}
+func (s *Scheduler) awaitTurn(r receiver, size int, deadline raft.Instant) (t *transfer, err error) {
+	q, w := &s.queues[laneOf(size)].of[r.class], &waiter{receiver: r, size: size, granted: make(chan *transfer, 1)}
 	s.mu.Lock()
-	q.enqueue(w, conn)
+	q.enqueue(s.now(), w)
 	s.grant()
 	s.mu.Unlock()
 	select {
@@ -80,31 +35,28 @@ func (s *Scheduler) awaitTurn(conn *transport.Conn, size int, consumer bool, dea
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if q.remove(w) {
+	if q.leave(s.now(), w) {
 		return nil, err
 	}
 	return <-w.granted, nil
 }
 
-// grant gives turns to as many waiters as possible, and lets paused transfers go on. The caller holds mu.
+// grant gives the turns to the transfers in progress, and those that remain to waiters. The caller holds mu.
 func (s *Scheduler) grant() {
-	for _, in := range []lane{mediumLane, largeLane} {
-		q := &s.queues[in]
-		for len(q.waiting) > 0 && s.link.hasRoom(in) {
-			i := slices.IndexFunc(q.waiting, s.affords)
-			if i < 0 {
+	for _, in := range readerLanes {
+		s.link.assignTurns(s.now(), in)
+		for qs := &s.queues[in]; !qs.isEmpty(); {
+			w := qs.next(s.affords)
+			if w == nil {
 				s.grantAt(s.cpu.resumesAt())
 				break
 			}
-			w := q.waiting[i]
-			q.served += int64(w.size/len(q.waiting)) + 1
-			q.waiting = slices.Delete(q.waiting, i, i+1)
-			w.granted <- s.admit(in, w)
+			if !s.link.hasRoom(w.size) {
+				break
+			}
+			qs.serve(w)
+			w.granted <- s.admit(w)
 		}
-	}
-	if s.relieved != nil && !s.link.votersFillIt() {
-		close(s.relieved)
-		s.relieved = nil
 	}
 }
 
@@ -124,7 +76,7 @@ func (s *Scheduler) grantAt(at raft.Instant) {
 
 // affords reports whether the CPU budget allows a response now. The caller holds mu.
 func (s *Scheduler) affords(w *waiter) bool {
-	if !w.consumer {
+	if w.class != consumers {
 		return true
 	}
 	now := s.now()
@@ -132,16 +84,20 @@ func (s *Scheduler) affords(w *waiter) bool {
 }
 
 // admit reserves the link and the CPU time for a response. The caller holds mu.
-func (s *Scheduler) admit(in lane, w *waiter) *transfer {
-	now := s.now()
-	if w.consumer {
+func (s *Scheduler) admit(w *waiter) *transfer {
+	if w.class == consumers {
+		now := s.now()
 		s.cpu.charge(now, now, s.sendingCost(now, w.size))
 	}
-	if !s.measuring {
-		s.measuring, s.link.measuredAt = true, now
-		time.AfterFunc(measureEvery, s.measure)
+	return s.addTransfer(laneOf(w.size))
+}
+
+// addTransfer adds a transfer to the link. The caller holds mu.
+func (s *Scheduler) addTransfer(in lane) *transfer {
+	if s.link.isIdle() {
+		time.AfterFunc(minRound, s.measure)
 	}
-	return s.link.add(in, w.size)
+	return s.link.add(s.now(), in)
 }
 
 // measure runs periodically while there are transfers.
@@ -149,11 +105,10 @@ func (s *Scheduler) measure() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.link.measure(s.now())
-	s.grant()
-	s.measuring = !s.link.isIdle()
-	if s.measuring {
-		time.AfterFunc(measureEvery, s.measure)
+	if !s.link.isIdle() {
+		time.AfterFunc(minRound, s.measure)
 	}
+	s.grant()
 }
 
 // ToVoter registers a response to a voter, which is sent at once. The caller passes the result to the connection.
@@ -163,8 +118,9 @@ func (s *Scheduler) ToVoter(conn *transport.Conn, size int) transport.Pacing {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := s.admit(voterLane, &waiter{size: size})
-	s.link.begin(s.now(), t, size, conn.Delivered)
+	t := s.addTransfer(voterLane)
+	t.begin(size, conn.Delivered)
+	s.grant()
 	return transport.Pacing{Done: func() { s.end(t) }}
 }
 
@@ -172,45 +128,35 @@ func (s *Scheduler) ToVoter(conn *transport.Conn, size int) transport.Pacing {
 func (s *Scheduler) begin(t *transfer, conn *transport.Conn, size int) transport.Pacing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.link.begin(s.now(), t, size, conn.Delivered)
+	t.begin(size, conn.Delivered)
 	p := transport.Pacing{Done: func() { s.end(t) }}
-	if t.lane == largeLane {
+	if s.link.needsParts(t.lane) {
 		p.Yield = func() float64 { return s.yield(t) }
 	}
 	return p
 }
 
-// yieldFor is how long after its beginning a transfer may pause for the voters. With the longest wait for the turn, that leaves a
-// second of the shortest timeout of a released receiver.
-const yieldFor = 500 * time.Millisecond
-
-// yield pauses a transfer while the voters fill the link. It returns the rate that transport.Pacing asks for.
-func (s *Scheduler) yield(t *transfer) (linkRate float64) {
+// yield blocks while a transfer is paused, for at most pauseFor. It returns the rate that transport.Pacing asks for.
+func (s *Scheduler) yield(t *transfer) (windowRate float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	until := t.began.Add(yieldFor)
-	if !s.link.votersFillIt() || s.now() >= until {
-		return s.link.pacingRate()
+	if t.phase == paused {
+		resume := make(chan struct{})
+		t.resume = resume
+		s.mu.Unlock()
+		select {
+		case <-resume:
+		case <-time.After(pauseFor):
+		case <-s.done:
+		}
+		s.mu.Lock()
 	}
-	if s.relieved == nil {
-		s.relieved = make(chan struct{})
-	}
-	relieved := s.relieved
-	t.yielding, t.yielded = true, true
-	s.mu.Unlock()
-	select {
-	case <-relieved:
-	case <-s.at(until):
-	case <-s.done:
-	}
-	s.mu.Lock()
-	t.yielding = false
-	return s.link.pacingRate()
+	return s.link.windowRate(t)
 }
 
 func (s *Scheduler) end(t *transfer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.link.remove(t)
+	s.link.setPhase(s.now(), t, ended)
 	s.grant()
 }

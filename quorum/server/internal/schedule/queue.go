@@ -1,0 +1,139 @@
+package schedule
+
+import (
+	"slices"
+	"sort"
+	"sync/atomic"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// class is a kind of receiver. The classes get equal shares of the bytes, so that neither can starve the other.
+type class int
+
+const (
+	replicas  class = iota // observers, a joining voter and the backup
+	consumers              // Tables and Kafka clients
+	classes
+)
+
+// queues holds the responses of one lane that wait for a turn.
+type queues struct {
+	of [classes]queue
+	// lead is how many more bytes the replicas have got than the consumers.
+	lead int64
+}
+
+func (qs *queues) isEmpty() bool {
+	return len(qs.of[replicas].waiting) == 0 && len(qs.of[consumers].waiting) == 0
+}
+
+// next returns the eligible waiter that is due, or nil.
+func (qs *queues) next(eligible func(*waiter) bool) *waiter {
+	order := [classes]class{replicas, consumers}
+	if qs.lead > 0 {
+		order = [classes]class{consumers, replicas}
+	}
+	for _, c := range order {
+		if i := slices.IndexFunc(qs.of[c].waiting, eligible); i >= 0 {
+			return qs.of[c].waiting[i]
+		}
+	}
+	return nil
+}
+
+// serve removes a waiter that gets its turn. A class owes nothing for bytes that the other one did not wait for.
+func (qs *queues) serve(w *waiter) {
+	q := &qs.of[w.class]
+	q.served += int64(w.size/len(q.waiting)) + 1
+	q.remove(w)
+	if w.class == replicas {
+		qs.lead += int64(w.size)
+		if len(qs.of[consumers].waiting) == 0 {
+			qs.lead = min(qs.lead, 0)
+		}
+		return
+	}
+	qs.lead -= int64(w.size)
+	if len(qs.of[replicas].waiting) == 0 {
+		qs.lead = max(qs.lead, 0)
+	}
+}
+
+// queue holds the waiters of one class. It is a fair queue: they go in the order in which they would finish if they shared the
+// link equally. So a short response passes long ones, and none waits forever.
+type queue struct {
+	waiting []*waiter // by place
+	served  int64     // the bytes that each receiver would have got so far, had it been waiting all the time
+	vacated []vacancy // oldest first
+}
+
+type waiter struct {
+	receiver
+	size    int
+	place   int64
+	granted chan *transfer // capacity 1, so that grant does not block
+}
+
+// receiver is what the queue knows of a request's sender. A request that gets no turn in time is repeated, and must keep its place.
+type receiver struct {
+	class class
+	// kept is the connection's memory of its place. It is nil if the sender repeats the request on a new connection.
+	kept   *atomic.Int64
+	offset int64 // what such a sender asks for
+}
+
+// vacancy is the place of a receiver that is expected back on a new connection. The next one that asks for the same offset gets it.
+// That may be another receiver, but each one that is served moves on to another offset, so all advance.
+type vacancy struct {
+	offset, place int64
+	since         raft.Instant
+}
+
+const (
+	// vacancyFor is ten times the longest back-off of kafka-go by default.
+	vacancyFor = 10 * time.Second
+	// maxVacancies bounds the memory and the search. A receiver leaves a vacancy only while it reconnects.
+	maxVacancies = 1024
+)
+
+// enqueue adds a waiter, at its earlier place if it has one.
+func (q *queue) enqueue(now raft.Instant, w *waiter) {
+	w.place = q.served + int64(w.size)
+	if w.kept != nil {
+		// The connection stores the place together with its lane.
+		in := int64(laneOf(w.size))
+		if earlier := w.kept.Load(); earlier%int64(lanes) == in {
+			w.place = min(w.place, earlier/int64(lanes))
+		}
+		w.kept.Store(w.place*int64(lanes) + in)
+	} else {
+		q.vacated = slices.DeleteFunc(q.vacated, func(v vacancy) bool { return now >= v.since.Add(vacancyFor) })
+		if i := slices.IndexFunc(q.vacated, func(v vacancy) bool { return v.offset == w.offset }); i >= 0 {
+			w.place = min(w.place, q.vacated[i].place)
+			q.vacated = slices.Delete(q.vacated, i, i+1)
+		}
+	}
+	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].place > w.place })
+	q.waiting = slices.Insert(q.waiting, i, w)
+}
+
+// leave removes a waiter whose time is up. It reports whether the waiter was still in the queue.
+func (q *queue) leave(now raft.Instant, w *waiter) bool {
+	if !q.remove(w) {
+		return false
+	}
+	if w.kept == nil && len(q.vacated) < maxVacancies {
+		q.vacated = append(q.vacated, vacancy{offset: w.offset, place: w.place, since: now})
+	}
+	return true
+}
+
+func (q *queue) remove(w *waiter) bool {
+	i := slices.Index(q.waiting, w)
+	if i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+	}
+	return i >= 0
+}
