@@ -120,3 +120,43 @@ func TestDelayBelongsToAPairOfHosts(t *testing.T) {
 		s.expect(t, 1, payload, time.Second)
 	})
 }
+
+func TestConnectionStartsSlowly(t *testing.T) {
+	for _, queue := range []Queue{PerConnection, Shared} {
+		synctest.Test(t, func(t *testing.T) {
+			const oneWay, threeFlights = 100 * time.Millisecond, 6 * initialWindow
+			s := newStar(t, 1)
+			s.SetQueue(s.sender, queue)
+			s.SetDelay(s.sender, s.receivers[0], oneWay)
+			s.send(0, threeFlights)
+			s.expect(t, 0, threeFlights, 5*oneWay)
+		})
+	}
+}
+
+func TestSharedQueueDropsPackets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const receivers = 40 // their first flights do not fit into the queue
+		s := newStar(t, receivers)
+		s.SetQueue(s.sender, Shared)
+		for i := range receivers {
+			s.send(i, initialWindow)
+		}
+		began := time.Now()
+		for _, in := range s.in {
+			_, _ = io.Copy(io.Discard, in)
+		}
+		if took := time.Since(began); took < minRetransmit || took > 4*minRetransmit {
+			t.Errorf("the last receiver had its bytes after %v, want a retransmission timeout or two", took)
+		}
+	})
+}
+
+func TestReceiveRateLimitsAFastSender(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStar(t, 1)
+		s.SetReceiveRate(s.receivers[0], testRate/10)
+		s.send(0, payload/10)
+		s.expect(t, 0, payload/10, time.Second)
+	})
+}

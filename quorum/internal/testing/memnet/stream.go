@@ -223,9 +223,7 @@ func (s *stream) sendUnsent(n int, delay time.Duration) {
 	}
 
 	roundTrip := delay + 2*s.path.latency()
-	s.congestion.receiveAcks()
-	s.congestion.acks = append(s.congestion.acks, ack{arrives: time.Now().Add(roundTrip), bytes: n})
-	s.congestion.inFlight += n
+	s.congestion.send(n, roundTrip)
 	if _, queue := s.link.settings(); queue != Ideal {
 		s.scheduleAfter(roundTrip)
 	}

@@ -17,6 +17,7 @@ const (
 type congestion struct {
 	acks         []ack // on their way, in order
 	inFlight     int   // the bytes that they will acknowledge
+	mostInFlight int   // since the connection was idle
 	window       int   // the most bytes in flight
 	slowStartEnd int
 	lastAck      time.Time
@@ -33,13 +34,21 @@ type ack struct {
 
 func newCongestion() congestion { return congestion{window: initialWindow, slowStartEnd: math.MaxInt} }
 
+// send records bytes whose acknowledgement arrives after a round trip.
+func (c *congestion) send(bytes int, roundTrip time.Duration) {
+	c.receiveAcks()
+	c.acks = append(c.acks, ack{arrives: time.Now().Add(roundTrip), bytes: bytes})
+	c.inFlight += bytes
+	c.mostInFlight = max(c.mostInFlight, c.inFlight)
+}
+
 // receiveAcks processes the acknowledgements that have arrived.
 func (c *congestion) receiveAcks() {
 	for now := time.Now(); len(c.acks) > 0 && !now.Before(c.acks[0].arrives); c.acks = c.acks[1:] {
 		bytes := c.acks[0].bytes
 		switch {
 		case c.window < c.slowStartEnd:
-			c.window = min(c.window+bytes, max(c.window, 2*(c.inFlight+bytes))) // only a window that is in use grows
+			c.window = min(c.window+bytes, max(c.window, 2*c.mostInFlight)) // only a window that is in use grows
 		case c.inFlight+segmentBytes > c.window:
 			c.window += bytes * segmentBytes / c.window
 		}
@@ -55,7 +64,7 @@ func (c *congestion) room() int {
 		return 0
 	}
 	if c.inFlight == 0 && time.Since(c.lastAck) > minRetransmit {
-		c.window = min(c.window, initialWindow)
+		c.window, c.mostInFlight = min(c.window, initialWindow), 0
 	}
 	return c.window - c.inFlight
 }
