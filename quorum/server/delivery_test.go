@@ -86,6 +86,10 @@ func drawDelivery(random *mathrand.Rand) deliveryPlan {
 	if p.sender == leaderOfThree {
 		p.observers = oneOf(random, 0, 0, 4)
 	}
+	if slices.Contains(p.ownRates, mbit) {
+		// The scheduler does not know which receivers are slow. If one is last, its own time adds to the link's, which the slack must cover.
+		p.size = min(p.size, 100<<10)
+	}
 	p.tables = min(p.tables, maxBytes/(p.size*p.writes)) // keeps the test cheap
 	return p
 }
@@ -106,8 +110,10 @@ func TestDelivery(t *testing.T) {
 		"full":    {sender: leaderOfThree, rate: slowLink, tables: 20, roundTrips: near, ownRates: unlimited, size: largeSize, writes: 2},
 	}
 	for name, p := range plans {
-		p.queue = memnet.Shared
-		t.Run(name, func(t *testing.T) { runDelivery(t, p, mathrand.New(mathrand.NewPCG(0, 0))) })
+		for queueName, queue := range map[string]memnet.Queue{"shared": memnet.Shared, "fair": memnet.PerConnection} {
+			p.queue = queue
+			t.Run(name+"-"+queueName, func(t *testing.T) { runDelivery(t, p, mathrand.New(mathrand.NewPCG(0, 0))) })
+		}
 	}
 	for seed := range uint64(*flagDeliveries) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
