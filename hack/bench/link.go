@@ -50,7 +50,14 @@ func linkScenarios() []scenario {
 	})
 	joiners := slices.Concat(counts, []row{show(largeTime), show(wireTime), show(arrivalTime, atMost(1.25, cell{unit: wireTime}))})
 	both := []kind{etcdKind, oursKind}
+	free := []row{show(allElections, atMost(0, cell{})), show(arrivalTime)}
 	return []scenario{
+		{"link=near100", "100 KiB to 100 Tables 10 ms away", both,
+			onLink(setUpMbit, freeFanOut{tables: 100, bytes: 100 << 10, line: netlab.Line{RoundTrip: 10 * time.Millisecond}}.measure), free},
+		{"link=far150", "100 KiB to 150 Tables 40 ms away", both,
+			onLink(setUpMbit, freeFanOut{tables: 150, bytes: 100 << 10, line: netlab.Line{RoundTrip: 40 * time.Millisecond}}.measure), free},
+		{"link=slow80", "500 KiB to 80 Tables at 5 Mbit/s", both,
+			onLink(setUpMbit, freeFanOut{tables: 80, bytes: 500 << 10, line: netlab.Line{ConnectionMbit: 5}}.measure), free},
 		{"link=observers10", "10 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(10)), observers},
 		{"link=observers30", "30 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(30)), observers},
 		{"link=tables30", "30 Tables, 20 Mbit/s", both, onLink(linkMbit, fanOut{tables: 30}.measure), tables},
@@ -104,6 +111,11 @@ func onLink(mbit int, f func(context.Context, *limited) error) measurement {
 				return nil, err
 			}
 			c.hosts = append(c.hosts, h)
+			if name := c.options.congestion; name != "" {
+				if err := h.SetCongestionControl(ctx, name); err != nil {
+					return nil, err
+				}
+			}
 		}
 		l := &limited{cluster: c, mbit: mbit, figures: figures{}}
 		if l.leads, err = c.up(ctx); err != nil {
@@ -233,28 +245,14 @@ type fanOut struct {
 }
 
 func (f fanOut) measure(ctx context.Context, l *limited) error {
-	const lastStamp = 1
 	idleUntil := now() + l.options.duration
 	l.figures[smallAllowed] = 2*l.smallWrites(ctx, func() bool { return now() > idleUntil }) + milliseconds(netlab.Queue)
 	if err := l.timeSecondWrites(ctx); err != nil {
 		return err
 	}
 
-	var complete atomic.Int64
-	watch := l.system.(sharedSystem).watchPrefixes(l.cluster, l.leads, 1, &traffic{})
-	r := startReaders(ctx, l.cluster, f.tables, func(ctx context.Context, i int, got func(int, []byte)) error {
-		count := sync.OnceFunc(func() { complete.Add(1) }) // a write that was retried may arrive twice
-		return watch(ctx, i, func(values int, last []byte) {
-			got(values, last)
-			if binary.BigEndian.Uint64(last[len(last)-stampBytes:]) == lastStamp {
-				count()
-			}
-		})
-	})
+	r, complete := l.follow(ctx, f.tables)
 	defer r.stop()
-	for r.served.Load() < int64(f.tables) && pause(ctx, 200*time.Millisecond) {
-		l.put(ctx, stampBytes, 1)
-	}
 	if f.handoff {
 		if err := l.handOver(ctx); err != nil {
 			return err
@@ -270,6 +268,58 @@ func (f fanOut) measure(ctx context.Context, l *limited) error {
 		return fmt.Errorf("%d of %d readers have both values: %w", complete.Load(), f.tables, context.Cause(ctx))
 	}
 	return l.end(ctx, 2*(f.tables+voters-1))
+}
+
+// freeFanOut sends one value to Tables or watchers that are distant or slow, while the voters' links are free.
+type freeFanOut struct {
+	tables, bytes int
+	line          netlab.Line
+}
+
+func (f freeFanOut) measure(ctx context.Context, l *limited) error {
+	for _, h := range l.hosts {
+		if err := h.SetLine(ctx, f.line); err != nil {
+			return err
+		}
+	}
+	r, complete := l.follow(ctx, f.tables)
+	defer r.stop()
+	pause(ctx, 5*time.Second) // until the Tables have reached their members, and have their standbys
+	if err := l.begin(ctx); err != nil {
+		return err
+	}
+	l.putStamped(ctx, f.bytes, 1, lastStamp)
+	for complete.Load() < int64(f.tables) {
+		if !pause(ctx, 5*time.Millisecond) {
+			return fmt.Errorf("%d of %d readers have the value: %w", complete.Load(), f.tables, context.Cause(ctx))
+		}
+	}
+	l.figures[arrivalTime] = milliseconds(now() - l.began)
+	epoch, _, err := l.counts(ctx)
+	l.figures[allElections] = float64(epoch - l.epoch)
+	return err
+}
+
+// lastStamp marks the last value of a measurement.
+const lastStamp = 1
+
+// follow starts Tables or watchers, and waits until each has got a write. complete counts those that have the last value.
+func (l *limited) follow(ctx context.Context, tables int) (r *readers, complete *atomic.Int64) {
+	complete = new(atomic.Int64)
+	watch := l.system.(sharedSystem).watchPrefixes(l.cluster, l.leads, 1, &traffic{})
+	r = startReaders(ctx, l.cluster, tables, func(ctx context.Context, i int, got func(int, []byte)) error {
+		count := sync.OnceFunc(func() { complete.Add(1) }) // a write that was retried may arrive twice
+		return watch(ctx, i, func(values int, last []byte) {
+			got(values, last)
+			if binary.BigEndian.Uint64(last[len(last)-stampBytes:]) == lastStamp {
+				count()
+			}
+		})
+	})
+	for r.served.Load() < int64(tables) && pause(ctx, 200*time.Millisecond) {
+		l.put(ctx, stampBytes, 1)
+	}
+	return r, complete
 }
 
 // timeSecondWrites times a large write that follows another at once. It is slower even without readers, because the slower follower

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package netlab gives processes a network with a limited rate: each Host is a network namespace on a bridge, and sends through
-// tc tbf, as the bandwidth plugin of CNI sets it up. It needs root, and the programs ip, tc and nsenter.
+// tc tbf, which the bandwidth plugin of CNI also uses. It needs root, and the programs ip, tc and nsenter.
 //
 // The program first starts a copy of itself with Isolated. The bridge is in the namespace of that copy, so the machine's own
 // network is never changed, and everything is gone when the processes exit.
@@ -73,6 +73,9 @@ type Host struct {
 
 	holder *exec.Cmd // keeps the namespace alive while no other process is in it
 	port   string    // its interface on the bridge
+
+	routeOptions string // for ip route, with a leading space
+	closeLine    func() // nil without a Line
 }
 
 // NewHost creates the host with a number from 0 to 200. It has no limit until SetRate is called.
@@ -109,6 +112,13 @@ func (h *Host) SetRate(ctx context.Context, mbit int) error {
 	return run(ctx, h.Command(), fmt.Sprintf("tc qdisc replace dev eth0 root tbf rate %dmbit burst 64k latency %dms", mbit, Queue.Milliseconds()))
 }
 
+// SetCongestionControl sets the algorithm for the host's new connections. Call it before SetLine. It changes the route, because a
+// namespace's default can only be one of the few algorithms that the machine allows to all users.
+func (h *Host) SetCongestionControl(ctx context.Context, name string) error {
+	h.routeOptions = " congctl " + name
+	return run(ctx, h.Command(), "ip route replace 10.77.0.0/24 dev eth0 src "+h.IP+h.routeOptions)
+}
+
 // Sent returns the bytes that the host has sent, including the headers of packets.
 func (h *Host) Sent() (int64, error) {
 	const sentColumn = 8
@@ -142,6 +152,9 @@ func (h *Host) Retransmitted() (int64, error) {
 
 // Close takes the host off the bridge. Its namespace ends with its last process.
 func (h *Host) Close() {
+	if h.closeLine != nil {
+		h.closeLine()
+	}
 	// Closed sockets can keep the namespace alive for minutes, and it would go on answering at its address.
 	_ = exec.Command("ip", "link", "delete", h.port).Run() //nolint:noctx,gosec // it must run after the context has ended
 	_ = h.holder.Process.Kill()
