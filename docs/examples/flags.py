@@ -1,6 +1,7 @@
 """Keeps a map of the current values in the background, and increments a counter by conditional writes. See ../table.md.
 
     pip install confluent-kafka
+    quorum dev --port-base 9092    # in another terminal
     BOOTSTRAP=127.0.0.1:9092 python flags.py [TIMES] [--follow]
 
 With TIMES 0 it only reads. With --follow it keeps running, and prints each change.

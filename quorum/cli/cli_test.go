@@ -86,7 +86,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"voter", "add", "--node-id", "3", "--endpoint", "A://q:1,A://q:2"}, `quorum: --endpoint: A appears twice…`},
 		{[]string{"voter", "add", "--node-id", "3", "--config", "/etc/q", "--bootstrap-controller", closed}, "quorum: if any flags in the group [config node-id] are set none of the others can be; [config node-id] were all set"},
 		{[]string{"voter", "add", "--config", "/etc/none", "--bootstrap-controller", closed}, "quorum: /etc/none: file does not exist"},
-		{[]string{"voter", "add", "--config", "/etc/q", "--bootstrap-controller", closed}, "quorum: NOT_FORMATTED: /data has no meta.properties: run `quorum format` first"},
+		{[]string{"voter", "add", "--config", "/etc/q", "--bootstrap-controller", closed}, "quorum: NOT_FORMATTED: /data has no meta.properties: format it first, as `quorum format --help` describes"},
 		{[]string{"voter", "remove", "--node-id", "-3"}, "quorum: --node-id -3: expected the node id of the member, at least 0"},
 		{[]string{"format", "-c", "/etc/q", "-s", "-t", "my quorum"}, `quorum: --cluster-id "my quorum": expected 1 to 128…`},
 		{[]string{"format", "-c", "/etc/q", "-t", "c", "-I", "1@0.0.0.0:9093:4l9dYQEMTIiR0pzmRNAbvg"}, `quorum: --initial-controllers: "1@0.0.0.0:9093:4l9dYQEMTIiR0pzmRNAbvg": "0.0.0.0:9093" cannot be reached…`},

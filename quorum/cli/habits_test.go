@@ -35,6 +35,8 @@ func TestHabitsFromOtherStoresWorkOrGetAHint(t *testing.T) {
 			{"delete --prefix f/*", 0, "not as a pattern"},
 			{"delete --prefix ", 2, "the prefix is empty"},
 			{"delete --prefix f/ --if-value 1", 2, "cannot be combined"},
+			{"history f/a", 2, `did you mean read? For the history of one key, pipe read -o json into jq 'select(.key == "KEY")'`},
+			{"read f/a", 2, `run quorum get -- f/a; for the history, run quorum read -o json | jq 'select(.key == "f/a")'`},
 			{"ls f/", 2, "did you mean list?"},
 			{"rm f/a --bootstrap-server q:1", 2, "did you mean delete?"},
 			{"del f/a", 2, "did you mean delete?"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -152,6 +153,7 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 		_, err = fmt.Fprintln(e.Stdout, "would restore", point)
 		return err
 	}
+	self, _ := raft.Find(o.Config.Advertised, o.Config.ControllerListener)
 	did := "restored"
 	if result.Existed {
 		did = "an earlier run already restored"
@@ -160,11 +162,14 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	_, err = fmt.Fprintf(e.Stdout, `%s %s
 Node %d in %s is the only voter of the new cluster %s. New records start at offset %d.
 Next, start it: %s
-Then format and start each other member, and add it with quorum voter add:
+Then format and start each other member, with its own FILE, and add it as a voter:
+  %s
+  quorum run --config FILE
   %s
 Restart every client, so that none keeps values that the restore has undone.
 `, did, point, result.NodeID, result.Directory, result.ClusterID, result.NextOffset, shellquote.Command("quorum run --config %s", r.file),
-		shellquote.Command("quorum format --cluster-id %s --no-initial-controllers --config FILE", result.ClusterID))
+		shellquote.Command("quorum format --cluster-id %s --no-initial-controllers --config FILE", result.ClusterID),
+		shellquote.Command("quorum voter add --config FILE --bootstrap-controller %s", net.JoinHostPort(self.Host, fmt.Sprint(self.Port))))
 	return err
 }
 

@@ -41,7 +41,7 @@ func newRoot(e *Env) *cobra.Command {
 Kafka clients can append to the log and read it, and Kafka's quorum tools can describe it.
 
 For shell completion, see "quorum completion --help".`,
-		Example: `  quorum dev                                                  # a whole quorum on loopback, to try things out
+		Example: `  quorum dev --port-base 9092                                 # a whole quorum on loopback, to try things out
   quorum put greeting hello --bootstrap-server 127.0.0.1:9092
   quorum get greeting --bootstrap-server 127.0.0.1:9092
   quorum describe status --bootstrap-controller 127.0.0.1:9093`,

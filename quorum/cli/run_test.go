@@ -381,7 +381,7 @@ func TestRunWarnsOfAnObserverThatVotes(t *testing.T) {
 		interrupt := background(t, env)
 		out.find(t, `msg="Opened log"`)
 		interrupt()
-		const says = `level=WARN msg="observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove" voter=0`
+		const says = `level=WARN msg="observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove --node-id ID" voter=0`
 		if n := strings.Count(out.String(), says); n != 1 && only == "true" || n != 0 && only == "false" {
 			t.Errorf("observer.only=%s: warned %d times in\n%s", only, n, out)
 		}

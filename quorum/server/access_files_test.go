@@ -105,7 +105,7 @@ func TestWrongAccessFiles(t *testing.T) {
 			"member.pem: it holds no private key":                   func() { damage(MemberFile, "no key") },
 			"member.pem: it is the certificate of urn:kraft:CLU5TE": func() { damage(MemberFile, string(other)) },
 			"expected one of cluster " + testCluster:                func() { damage(MemberFile, string(elsewhere)) },
-			"does not name 127.0.0.1":                               func() { damage(MemberFile, string(nowhere)) },
+			"./access --node-id 0 --host q-0,127.0.0.1":             func() { damage(MemberFile, string(nowhere)) },
 			"only quorum backup run can use":                        func() { damage(MemberFile, string(backups)) },
 			"ca.crt: it holds no certificate":                       func() { damage(AuthorityFile, "") },
 			"access.properties: step=: expected plain, both or tls": func() { damage("access.properties", "") },

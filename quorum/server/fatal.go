@@ -39,7 +39,8 @@ func fatalOf(dir string, err error) *Fatal {
 	var fault *storage.Fault
 	switch {
 	case errors.As(err, &fault) && fault.Token == storage.NotFormatted:
-		const advice = "run `quorum format --cluster-id ID --config FILE` once, or set cluster.id to let it join an existing quorum"
+		const advice = "to join an existing quorum, set cluster.id, or run `quorum format --cluster-id ID --config FILE --no-initial-controllers` once; " +
+			"for a new quorum, see `quorum format --help`"
 		return &Fatal{NotFormatted, fmt.Sprintf("%s is not formatted: %s", dir, advice), err}
 	case errors.As(err, &fault):
 		return &Fatal{raft.FatalReason(fault.Token), fault.Message, err}

@@ -126,7 +126,7 @@ func (s *server) describeOpened(st raft.Status) {
 			"did not, so never start a voter on an empty directory")
 	}
 	if s.cfg.ObserverOnly && st.IsVoter {
-		s.Log.Warn("observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove", "voter", st.Self.ID)
+		s.Log.Warn("observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove --node-id ID", "voter", st.Self.ID)
 	}
 	if unlisted, nonVoters := differing(s.cfg.Bootstrap, st.Voters); len(unlisted)+len(nonVoters) > 0 {
 		s.Log.Info("Bootstrap servers differ from the voters; they are only used to find the leader", "unlisted", unlisted, "strangers", nonVoters)

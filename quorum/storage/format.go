@@ -149,7 +149,7 @@ func ReadMeta(fsys vfs.FS, dir string) (Meta, error) {
 	b, err := vfs.ReadFile(fsys, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return Meta{}, fault(NotFormatted, "%s has no %s: run `quorum format` first", dir, MetaFile)
+		return Meta{}, fault(NotFormatted, "%s has no %s: format it first, as `quorum format --help` describes", dir, MetaFile)
 	case err != nil:
 		return Meta{}, ioFault(err)
 	}

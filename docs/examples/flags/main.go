@@ -1,5 +1,6 @@
 // Command flags is an example: a feature-flag service that answers from a client.Table.
 //
+//	quorum dev --port-base 9092                               # in another terminal
 //	go run ./docs/examples/flags -bootstrap 127.0.0.1:9092    # or -config /etc/orders, a mounted user Secret
 //
 //	curl -X PUT -d on localhost:8000/flags/checkout
@@ -44,6 +45,7 @@ func run(ctx context.Context, config, bootstrap, listen string) (err error) {
 	if bootstrap != "" {
 		c.Bootstrap = strings.Split(bootstrap, ",")
 	}
+	log.Printf("waiting for the quorum at %s", strings.Join(c.Bootstrap, ","))
 	table, err := c.OpenTable(ctx, nil, client.TableOptions{
 		Prefix: prefix, IdleTimeout: 10 * time.Second,
 		KeepTrying: true, // wait for a quorum that is not up yet, and keep watching after an error
@@ -55,6 +57,7 @@ func run(ctx context.Context, config, bootstrap, listen string) (err error) {
 	defer table.Close()
 	go logChanges(ctx, table)
 	server := http.Server{Addr: listen, Handler: routes(table), ReadHeaderTimeout: 10 * time.Second}
+	log.Printf("listening on %s", listen)
 	return server.ListenAndServe()
 }
 

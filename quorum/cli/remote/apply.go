@@ -59,7 +59,7 @@ and editors' temporary files, unless they already have keys. It does not read .g
 		return f.check()
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f.Dir, f.Timeout = args[0], r.timeout
+		f.Dir, f.Timeout, f.DeleteCommand = args[0], r.timeout, r.deleteInSteps(f.Prefix)
 		run := r.applyOnce
 		if f.watch {
 			run = r.applyForever

@@ -15,6 +15,7 @@ import (
 
 // remote holds the flags of commands that connect to a running quorum.
 type remote struct {
+	target
 	env        *Env
 	bootstrap  []string
 	topic      string
@@ -55,6 +56,7 @@ func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 		if r.timeout <= 0 {
 			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)
 		}
+		r.target = targetOf(cmd, flag)
 		if err := e.FlagsFromEnvironment(cmd, variables); err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ command names such neighbors and asks first. With --yes, -o json or a redirected
 		case f.byPrefix && f.condition.isSet():
 			return errors.New("--prefix cannot be combined with the --if flags, which apply to one key")
 		case f.byPrefix && len(args) == 1 && args[0] == "":
-			return errors.New("the prefix is empty, and would match every key: to delete all, run quorum list --keys-only | quorum append --input keys")
+			return errors.New("the prefix is empty, and would match every key: to delete all, run " + targetOf(cmd, "bootstrap-server").deleteInSteps(""))
 		}
 		return oneKey(cmd, args)
 	}
@@ -122,7 +122,7 @@ func (r *remote) deletePrefix(ctx context.Context, prefix string, f deleteFlags)
 			return fmt.Errorf("nothing was deleted; to delete only the folder, use the prefix %s", shellquote.Word(prefix+"/"))
 		}
 	}
-	result, err := deleteAll(ctx, t, prefix, keys)
+	result, err := r.deleteAll(ctx, t, prefix, keys)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (r *remote) deletePrefix(ctx context.Context, prefix string, f deleteFlags)
 }
 
 // deleteAll deletes keys in one transaction. That has no conditions, so a busy key cannot make it retry.
-func deleteAll(ctx context.Context, t *client.Table, prefix string, keys []string) (appended, error) {
+func (r *remote) deleteAll(ctx context.Context, t *client.Table, prefix string, keys []string) (appended, error) {
 	first, err := t.Txn(ctx, func(tx *client.Tx) error {
 		for _, key := range keys {
 			tx.Delete(key)
@@ -141,14 +141,14 @@ func deleteAll(ctx context.Context, t *client.Table, prefix string, keys []strin
 		return nil
 	})
 	n := len(keys)
-	list := shellquote.Command("quorum list --keys-only -- %s", prefix)
+	list := r.command("list", "--keys-only", "--", prefix)
 	rejected, _ := errors.AsType[*client.Error](err)
 	switch {
 	case errors.Is(err, client.ErrUnknownOutcome):
 		return nothingAppended, program.WithExitCode(fmt.Errorf("%w; check with %s", err, list), program.UnknownOutcome)
 	case rejected != nil && rejected.Code == batches.MessageTooLarge:
 		return nothingAppended, fmt.Errorf("the tombstones of %d keys do not fit into one batch, so nothing was deleted: use a longer prefix, "+
-			"or delete them without a transaction: %s | quorum append --input keys", n, list)
+			"or delete them without a transaction: %s", n, r.deleteInSteps(prefix))
 	case err != nil:
 		return nothingAppended, err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -26,7 +25,7 @@ func newDescribe(e *Env) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	describe := func(use, short string, show func(io.Writer, *client.Quorum) error) *cobra.Command {
+	describe := func(use, short string, show func(io.Writer, *client.Quorum, target) error) *cobra.Command {
 		sub := &cobra.Command{Use: use, Short: short, Example: "  quorum describe " + use + " --bootstrap-controller 127.0.0.1:9093", Args: cobra.NoArgs}
 		r := remoteFlags(e, sub, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
 		o := program.OutputFlag(sub)
@@ -40,7 +39,7 @@ func newDescribe(e *Env) *cobra.Command {
 			if *o == program.AsJSON {
 				return program.PrintJSON(e.Stdout, q)
 			}
-			return show(e.Stdout, q)
+			return show(e.Stdout, q, r.target)
 		}
 		return sub
 	}
@@ -52,7 +51,7 @@ func newDescribe(e *Env) *cobra.Command {
 }
 
 // showStatus prints the same fields as kafka-metadata-quorum describe --status.
-func showStatus(w io.Writer, q *client.Quorum) error {
+func showStatus(w io.Writer, q *client.Quorum, at target) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, line := range []struct {
 		name  string
@@ -72,7 +71,7 @@ func showStatus(w io.Writer, q *client.Quorum) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	return showLostDisks(w, q)
+	return showLostDisks(w, q, at)
 }
 
 // lostAfter is the threshold for reporting a lost disk. A member with a new disk is listed twice: as a
@@ -83,7 +82,7 @@ const lostAfter = 2 * time.Second
 
 // showLostDisks reports voters that run with a directory other than the one in the voter set, and how
 // to make them vote again.
-func showLostDisks(w io.Writer, q *client.Quorum) error {
+func showLostDisks(w io.Writer, q *client.Quorum, at target) error {
 	for _, v := range q.Voters {
 		for _, o := range q.Observers {
 			if o.NodeID != v.NodeID || o.LastFetchTimestamp-v.LastFetchTimestamp < lostAfter.Milliseconds() {
@@ -95,12 +94,13 @@ func showLostDisks(w io.Writer, q *client.Quorum) error {
 			if v.LastFetchTimestamp < 0 {
 				doubt = "This may be temporary after an election: check again in a few seconds.\n"
 			}
+			id := fmt.Sprint(v.NodeID)
 			_, err := fmt.Fprintf(w, `
 Node %d votes with directory %s and runs with directory %s: its disk was lost, or is not mounted.
 %sTo let it vote with its current directory:
   %s
-  quorum voter add --node-id %d
-`, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, shellquote.Command("quorum voter remove --node-id %s --directory-id %s", v.NodeID, v.DirectoryID), v.NodeID)
+  %s
+`, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, at.command("voter remove", "--node-id", id, "--directory-id", v.DirectoryID), at.command("voter add", "--node-id", id))
 			if err != nil {
 				return err
 			}
@@ -138,7 +138,7 @@ func formatMembers(replicas []client.Replica) string {
 // showReplication prints a line for each replica, with ages instead of Kafka's raw timestamps. The
 // timestamps are from the leader's clock, which may differ from ours. The newest one is the leader's
 // own, and stands for the current time.
-func showReplication(w io.Writer, q *client.Quorum) error {
+func showReplication(w io.Writer, q *client.Quorum, _ target) error {
 	now := int64(0)
 	for _, r := range slices.Concat(q.Voters, q.Observers) {
 		now = max(now, r.LastFetchTimestamp, r.LastCaughtUpTimestamp)

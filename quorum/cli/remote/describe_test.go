@@ -17,7 +17,7 @@ func TestDescribeStatusNamesMembersAsKafkasToolDoes(t *testing.T) {
 	err := showStatus(&out, &client.Quorum{
 		Voters:    []client.Replica{{NodeID: 1, DirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", Endpoints: []client.Endpoint{{Name: "CONTROLLER", Host: "q-1", Port: 9093}}}},
 		Observers: []client.Replica{{NodeID: 9, DirectoryID: "b8tRS7h4TJ2Vt43Dp85v2A"}},
-	})
+	}, target{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestAgesInDescribeReplication(t *testing.T) {
 				{NodeID: 2, Status: "Leader", LastFetchTimestamp: now, LastCaughtUpTimestamp: now},
 			},
 			Observers: []client.Replica{{NodeID: 3, Status: "Observer", LastFetchTimestamp: now - 2, LastCaughtUpTimestamp: -1}},
-		})
+		}, target{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestStatusTellsOfALostDisk(t *testing.T) {
 			Observers: []client.Replica{{NodeID: 2, DirectoryID: "C", LastFetchTimestamp: row.observerFetched}},
 		}
 		var out strings.Builder
-		if err := showStatus(&out, q); err != nil {
+		if err := showStatus(&out, q, target{program: "quorum"}); err != nil {
 			t.Fatal(err)
 		}
 		_, said, _ := strings.Cut(out.String(), "\n\n")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ func newHandoff(e *Env) *cobra.Command {
 		Long: `Hand off leadership to the voter given by --to, or else to the one with the longest log. The leader holds appends while the
 target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write gap.
 
-It uses the ADMIN and HEALTH addresses that the voters publish.`,
+It uses the ADMIN and HEALTH addresses that the voters publish. If ADMIN is on loopback, run it on the leader's machine.`,
 		Example: `  quorum handoff --bootstrap-controller 127.0.0.1:9093
   quorum handoff --to 2 --dry-run --bootstrap-controller 127.0.0.1:9093`,
 		Args: cobra.NoArgs,
@@ -84,6 +85,9 @@ func runHandoff(ctx context.Context, e *Env, r *remote, f handoffFlags, o progra
 	if problem, ok := errors.AsType[*status.Problem](err); ok {
 		return fmt.Errorf("node %d refuses to hand over: %s", q.LeaderID, problem.Message)
 	}
+	if err != nil && f.admin == "" {
+		return withLoopbackAdvice(err, q)
+	}
 	if err != nil {
 		return err
 	}
@@ -112,6 +116,17 @@ func requestHandoff(ctx context.Context, c *client.Client, admin string, r statu
 			return accepted, err
 		}
 	}
+}
+
+// withLoopbackAdvice explains a failed request to an ADMIN address that only the leader's machine can reach.
+func withLoopbackAdvice(err error, q *client.Quorum) error {
+	isLoopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+	admin, _ := q.Endpoint(q.LeaderID, config.Admin)
+	controller, known := q.Endpoint(q.LeaderID, config.Controller)
+	if !known || !isLoopback(admin.Host) || isLoopback(controller.Host) {
+		return err
+	}
+	return fmt.Errorf("%w; node %d leads, and its ADMIN listener is on loopback: run this command on %s", err, q.LeaderID, controller.Host)
 }
 
 // healthAddresses returns the given HEALTH addresses, or else those of all voters. Any voter may win

@@ -101,7 +101,7 @@ func runPut(ctx context.Context, e *Env, r *remote, f appendFlags, args []string
 		offset, err = r.write(ctx, rec)
 	}
 	if errors.Is(err, client.ErrUnknownOutcome) {
-		return program.WithExitCode(fmt.Errorf("%w; check with quorum get", err), program.UnknownOutcome)
+		return program.WithExitCode(fmt.Errorf("%w; check with %s", err, r.command("get", "--", string(rec.Key))), program.UnknownOutcome)
 	}
 	if err != nil {
 		return err

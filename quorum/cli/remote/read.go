@@ -3,6 +3,7 @@ package remote
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
@@ -33,7 +35,14 @@ a key. With --follow it waits for more until it is interrupted.`,
 		Example: `  quorum read --bootstrap-server 127.0.0.1:9092
   quorum read --from latest --follow -o json --bootstrap-server 127.0.0.1:9092
   quorum read -o json --bootstrap-server 127.0.0.1:9092 | jq 'select(.key == "greeting")'   # the history of one key`,
-		Args: cobra.NoArgs,
+		Annotations: map[string]string{program.WhenSuggested: `For the history of one key, pipe read -o json into jq 'select(.key == "KEY")'`},
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			t := targetOf(cmd, "bootstrap-server")
+			return fmt.Errorf("read takes no key: for the current value, run %s; for the history, run %s", t.command("get", "--", args[0]), historyOf(t, args[0]))
+		},
 	}
 	r := readerFlags(e, cmd)
 	cmd.Flags().StringVar(&from, "from", "earliest", "where to begin: earliest, latest or an offset")
@@ -45,6 +54,12 @@ a key. With --follow it waits for more until it is interrupted.`,
 	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRead(cmd.Context(), e, r, what, *o) }
 	return cmd
+}
+
+// historyOf returns a pipeline that prints the records of one key.
+func historyOf(t target, key string) string {
+	literal, _ := json.Marshal(key) // a string cannot fail
+	return t.command("read", "-o", "json") + shellquote.Command(" | jq %s", "select(.key == "+string(literal)+")")
 }
 
 func parseFrom(from string) (int64, error) {
@@ -85,7 +100,7 @@ func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o 
 		if !warned && log.Compacted() {
 			warned = true
 			fmt.Fprintf(e.Stderr, "warning: the log is compacted from offset %d on, so tombstones older than delete.retention.ms "+
-				"may be missing; for the current values use quorum list\n", what.From)
+				"may be missing; for the current values use %s\n", what.From, r.command("list"))
 		}
 	}
 	defer warnOnce()

@@ -44,12 +44,12 @@ func IsNewVoter(reports []VoterReport, voters raft.VoterSet, self raft.NodeID) (
 		for _, m := range newest.Table.Members {
 			if m.Key.ID == self && !m.Key.DirectoryID.IsZero() {
 				return false, "", fmt.Errorf("node %d has run on another directory, with the id %s: check that the volume is mounted "+
-					"and that log.dirs is correct. If the data is lost, run `quorum format`", self, m.Key.DirectoryID)
+					"and that log.dirs is correct. If the data is lost, run `quorum format --config FILE`", self, m.Key.DirectoryID)
 			}
 		}
 	case newest.Epoch > 0:
 		return false, fmt.Sprintf("the quorum is at epoch %d, and no leader says that this member is new. "+
-			"If it is, or if its data is lost for good, run `quorum format`", newest.Epoch), nil
+			"If it is, or if its data is lost for good, run `quorum format --config FILE`", newest.Epoch), nil
 	}
 	if len(silent) == 0 {
 		return true, "", nil
@@ -58,5 +58,5 @@ func IsNewVoter(reports []VoterReport, voters raft.VoterSet, self raft.NodeID) (
 	for _, v := range silent {
 		waitsFor += fmt.Sprintf(" %d", v.Key.ID)
 	}
-	return false, waitsFor + ". To start a new member without an answer from all voters, run `quorum format`", nil
+	return false, waitsFor + ". To start a new member without an answer from all voters, run `quorum format --config FILE`", nil
 }

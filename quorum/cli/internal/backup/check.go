@@ -241,7 +241,7 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 	switch _, isAmbiguous := errors.AsType[*AmbiguousError](err); {
 	case earlier != nil:
 		ambiguity = fmt.Errorf("an earlier backup exists, and this quorum is unrelated to it: restore the history %s, "+
-			"or remove it with quorum backup delete if its data is not needed", describe(earlier))
+			"or remove it with quorum backup delete URL --history NAME if its data is not needed", describe(earlier))
 	case isAmbiguous:
 		ambiguity = err
 	case err != nil && !isStoreError(err):

@@ -109,7 +109,7 @@ func (p *process) warnOfLeftovers(catalog *Catalog, own string) {
 	for _, c := range catalog.chains {
 		if c.history != own && p.expired(c) {
 			p.Log.Warn("Kept an expired chain of another history", "chain", c.path(), "reason",
-				"retention applies only to the backup's own history: keep --writer the same, and remove others with quorum backup delete")
+				"retention applies only to the backup's own history: keep --writer the same, and remove others with quorum backup delete URL --history NAME")
 			return
 		}
 	}

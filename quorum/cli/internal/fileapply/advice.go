@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
@@ -74,8 +73,7 @@ func (o Options) errOneBatch(changes map[string][]byte, limit int) error {
 
 // emptyFirst is the advice for more old keys than one transaction can delete.
 func (o Options) emptyFirst() string {
-	return "delete all keys of the prefix, and then apply again; readers see it empty in between: " +
-		shellquote.Command("quorum list --keys-only -- %s | quorum append --input keys", o.Prefix)
+	return "delete all keys of the prefix, and then apply again; readers see it empty in between: " + o.DeleteCommand
 }
 
 // errSyncRefuses explains that the remaining paths exceed a limit of sync. old holds the deletions that --prune would add.

@@ -30,6 +30,7 @@ type Options struct {
 	Prune, DryRun    bool
 	Include, Exclude keyfiles.Globs
 	Timeout          time.Duration // for retries after conflicts, and for the sidecars
+	DeleteCommand    string        // for advice: a command line that deletes all keys of the prefix
 }
 
 func (o Options) selection() keyfiles.Selection {

@@ -132,7 +132,8 @@ func recoverQuorum(e *Env, dirs []string, accept string, node raft.NodeID, o pro
 		return program.PrintJSON(e.Stdout, v)
 	}
 	_, err = fmt.Fprintf(e.Stdout, `node %d (directory %s) is the only voter of cluster %s now, in %s
-Start it: quorum run. Then start the other members, and make them voters again: quorum voter add.
+Start it: quorum run --config FILE
+Then start the other members, and make each a voter again: quorum voter add --node-id ID
 `, v.Kept.NodeID, v.Kept.DirectoryID, v.Kept.ClusterID, v.Kept.Directory)
 	return err
 }
@@ -249,7 +250,7 @@ func (v *Verdict) recover(e *Env, accept string, node raft.NodeID) error {
 	k := v.Kept
 	switch {
 	case v.Recovered && accept == "":
-		return fmt.Errorf("node %d is the only voter already: start it (quorum run)", k.NodeID)
+		return fmt.Errorf("node %d is the only voter already: start it with quorum run --config FILE", k.NodeID)
 	case v.Recovered && !strings.HasPrefix(accept, k.DirectoryID+":"), !v.Recovered && accept != v.ID:
 		return fmt.Errorf("--accept %s: the verdict is %s now: run the command without --accept, and read it again", accept, v.ID)
 	case k.InUse:

@@ -3,6 +3,7 @@ package program
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -89,14 +90,24 @@ func FlagError(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w (see %s --help)", err, cmd.CommandPath())
 }
 
+// WhenSuggested is the annotation with a sentence for users who have typed a name in the command's SuggestFor.
+const WhenSuggested = "when suggested"
+
 // withSuggestion adds to the error about an unknown subcommand which one the user may have meant.
 func withSuggestion(cmd *cobra.Command, err error) error {
 	args := cmd.Flags().Args()
 	if len(args) == 0 || args[0] == "" {
 		return err
 	}
-	if names := cmd.SuggestionsFor(args[0]); len(names) > 0 {
-		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(names, " or "))
+	names := cmd.SuggestionsFor(args[0])
+	if len(names) == 0 {
+		return err
+	}
+	err = fmt.Errorf("%w; did you mean %s?", err, strings.Join(names, " or "))
+	for _, sub := range cmd.Commands() {
+		if advice := sub.Annotations[WhenSuggested]; advice != "" && slices.Contains(sub.SuggestFor, args[0]) {
+			err = fmt.Errorf("%w %s", err, advice)
+		}
 	}
 	return err
 }

@@ -67,7 +67,8 @@ func Markdown(root *cobra.Command) string {
 ` + "`quorum`" + ` runs a member, and is also the client and administration tool. Install it with ` + "`go install ./quorum`" + `.
 On Kubernetes, [` + "`kubectl quorum`" + `](install.md#the-kubectl-plugin) takes a quorum's name instead of addresses.
 
-This page shows what ` + "`quorum COMMAND --help`" + ` prints. To complete commands and flags with the Tab key, add
+This page shows what ` + "`quorum COMMAND --help`" + ` prints. The examples at 127.0.0.1 work with ` + "`quorum dev --port-base 9092`" + `.
+To complete commands and flags with the Tab key, add
 ` + "`source <(quorum completion bash)`" + ` to your shell's startup file. There are also scripts for zsh, fish and powershell.
 
 ## Exit codes

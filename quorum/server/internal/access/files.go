@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
@@ -148,11 +149,26 @@ func (ctl *Control) checkCertificate(loaded *files) error {
 	}
 	for _, e := range ctl.Config.Advertised {
 		if e.Name != config.Health && loaded.own.Leaf.VerifyHostname(e.Host) != nil {
-			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run %s",
-				e.Host, e.Name, shellquote.Command("quorum certificate --host %s", e.Host))
+			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run `%s` with the directory of your CA, "+
+				"and copy the member's files again", e.Host, e.Name, ctl.certificateCommand(loaded.own.Leaf))
 		}
 	}
 	return nil
+}
+
+// certificateCommand returns the command that adds the advertised hosts to a certificate. It repeats the current hosts, because
+// the command replaces them.
+func (ctl *Control) certificateCommand(current *x509.Certificate) string {
+	hosts := slices.Clone(current.DNSNames)
+	for _, ip := range current.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	for _, e := range ctl.Config.Advertised {
+		if e.Name != config.Health && !slices.Contains(hosts, e.Host) {
+			hosts = append(hosts, e.Host)
+		}
+	}
+	return shellquote.Command("quorum certificate ./access --node-id %s --host %s", ctl.Config.NodeID, strings.Join(hosts, ","))
 }
 
 // Watch reloads the files when they change, and calls reloaded each time, until the member stops. It ignores invalid files,
