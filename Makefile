@@ -302,7 +302,7 @@ e2e: ## Run all end-to-end tests of the release tier (root)
 	@$(MAKE) --no-print-directory e2e-processes e2e-pods e2e-upgrade e2e-install tutorial
 
 .PHONY: e2e-processes
-e2e-processes: ## Test real processes with kills, freezes, full disks and slow links (root)
+e2e-processes: ## Test real processes with kills, freezes, full disks and slow links, and run the pages without Kubernetes (root)
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
 
 .PHONY: e2e-pods
@@ -329,7 +329,7 @@ e2e-rot: ## Flip 200 bits in the files of real processes under load; each member
 
 .PHONY: e2e-quick
 e2e-quick: ## Run a three-minute subset of e2e, with processes only
-	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s -shared-machine -skip=LimitedLink
+	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s -shared-machine -skip='LimitedLink|TestPage'
 
 FOR ?= 1h
 .PHONY: churn
