@@ -75,8 +75,8 @@
 //
 // Elections:
 //
-//   - A refused connection to the leader starts an election at once. In any failover, rejected pre-votes and split votes
-//     are retried quickly, and a prospective yields to a better one (failover.go).
+//   - A refused connection to the leader, or the driver's report that its machine is dead, starts an election at once. In any
+//     failover, rejected pre-votes and split votes are retried quickly, and a prospective yields to a better one (failover.go).
 //   - EndQuorumEpoch carries endpoints and makes followers grant pre-votes. The first successor skips its pre-vote. If no
 //     election follows within 150 ms, the resigned leader names the next successor first.
 //   - A handoff checks that the target is reachable, pauses writes, and waits for the target to catch up. A leader hands

@@ -51,7 +51,7 @@ type trigger uint8
 
 const (
 	leaderActive   trigger = iota // the leader has just responded, or was just learned of
-	leaderExited                  // the leader refuses connections
+	leaderExited                  // the leader refuses connections, or its machine is dead
 	leaderResigned                // the leader has sent EndQuorumEpoch
 	noLeader                      // the voter knows no active leader, or has started an election round
 	splitVote                     // in a failover, a majority has responded to the candidate without electing it

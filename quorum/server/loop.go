@@ -259,6 +259,14 @@ func (l *Loop) Flushed(f *replica.Flush, err error, took time.Duration) {
 // Lost handles the loss of a connection to a peer.
 func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}) }
 
+// Silent handles a peer whose machine does not respond. The core treats it like one that refuses connections.
+func (l *Loop) Silent(to raft.Destination) {
+	if to.ID == l.replica.Leader() {
+		l.Log.Warn("The leader's machine did not respond", "leader", to.ID, "peer", hostPort(to))
+	}
+	l.Lost(raft.ConnectionLost{Peer: to.ID, Refused: true})
+}
+
 // Receiving handles a part of a large response. Only a leader sends those, so a member that is busy with one stays ready. It gets
 // no records until the response is complete, so it still becomes stalled, and sends its readers elsewhere.
 func (l *Loop) Receiving(r raft.Receiving) {

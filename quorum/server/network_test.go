@@ -94,13 +94,7 @@ func TestShortFetchTimeoutToleratesAStallOfAnIdleLeader(t *testing.T) {
 		leader := c.leader()
 		epoch := c.status(leader).Epoch
 		for range 20 {
-			for _, m := range c.others(leader) {
-				c.network().Cut(leader.IP, m.IP, false)
-			}
-			time.Sleep(850 * time.Millisecond)
-			for _, m := range c.others(leader) {
-				c.network().Heal(leader.IP, m.IP)
-			}
+			c.stall(leader, 850*time.Millisecond)
 			time.Sleep(1070 * time.Millisecond) // not a multiple of the wait, so that stalls begin at different points of it
 		}
 		if elections := c.status(c.leader()).Epoch - epoch; elections != 0 {

@@ -174,9 +174,11 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		Secure:         p.access.SecureMember,
 		HasInbound:     p.hasInbound,
 		RequestTimeout: p.cfg.RequestTimeout,
+		FetchTimeout:   p.cfg.FetchTimeout,
 		OnReply:        func(r transport.Reply) { _ = p.Post(func(l *Loop) { l.Replied(r) }) },
 		OnProgress:     func(r raft.Receiving) { _ = p.Post(func(l *Loop) { l.Receiving(r) }) },
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
+		OnSilent:       func(to raft.Destination) { _ = p.Post(func(l *Loop) { l.Silent(to) }) },
 		OnDial:         func(to raft.Destination, err error) { _ = p.Post(func(l *Loop) { l.Dialed(to, err) }) },
 	}
 	l.Publish()

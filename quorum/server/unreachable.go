@@ -33,7 +33,7 @@ func (l *Loop) dialMemory() time.Duration { return 5 * l.cfg.RequestTimeout }
 
 // Dialed handles the result of an attempt to connect to a peer.
 func (l *Loop) Dialed(to raft.Destination, err error) {
-	address := net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
+	address := hostPort(to)
 	if err == nil {
 		l.forgetDialFailures(to.ID, address)
 		return
@@ -56,6 +56,10 @@ func (l *Loop) Dialed(to raft.Destination, err error) {
 		f.UnreachablePeer, f.recurred = peer, now
 	}
 	l.logDialFailure(f)
+}
+
+func hostPort(to raft.Destination) string {
+	return net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
 }
 
 // forgetDialFailures ends the series of a peer that has been reached, and that of a bootstrap server with the same address.

@@ -137,6 +137,9 @@ func (k *caller) received(x *exchange, bytes int) {
 		return
 	}
 	x.deadline = min(x.deadline+time.Duration(bytes)*time.Second/minBytesPerSecond, now+k.timeout)
+	if x.check != nil {
+		x.check.progressed()
+	}
 	if x.progress != nil && now-x.reported >= k.timeout/4 {
 		x.reported = now
 		x.progress()

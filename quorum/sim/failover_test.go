@@ -25,9 +25,14 @@ func TestFailoversTakeTheirExpectedTime(t *testing.T) {
 		{"killed, unnoticed by one voter", func(w *world, l *member) {
 			w.net.cut(l.host, w.follower().host, time.Hour)
 			l.die(false)
-		}, fetchTimeout + margin},
-		{"power failure", func(_ *world, l *member) { l.die(true) }, fetchTimeout + margin},
-		{"partitioned", func(w *world, l *member) { w.isolates(l, true, true, time.Hour) }, fetchTimeout + margin},
+		}, fetchTimeout/2 + margin},
+		{"power failure", func(_ *world, l *member) { l.die(true) }, fetchTimeout/2 + margin},
+		{"power failure, without the check for dead machines", func(w *world, l *member) {
+			w.plan.checksMachines = false
+			w.until(w.now + time.Second) // until the fetches that are checked have ended
+			l.die(true)
+		}, time.Second + fetchTimeout + margin},
+		{"partitioned", func(w *world, l *member) { w.isolates(l, true, true, time.Hour) }, fetchTimeout/2 + margin},
 		{"frozen", func(_ *world, l *member) { l.pause(time.Hour) }, fetchTimeout + margin},
 	} {
 		for _, voters := range []int{3, 5} {
@@ -45,6 +50,30 @@ func TestFailoversTakeTheirExpectedTime(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A stall and an outage of the same length look the same on an open connection.
+func TestAnOutageCausesAnElectionAndAStallDoesNot(t *testing.T) {
+	const length = 1300 * time.Millisecond
+	for seed := range uint64(12) {
+		p := quiet(seed, 3+2*int(seed%2))
+		d := newDice(seed, "stall")
+		p.operations = oneOf(d, 0, 1000)
+		w := settled(t, p)
+		w.until(w.now + d.between(100*time.Millisecond, 700*time.Millisecond))
+		leader, epoch := w.leader(), w.leader().seen.epoch
+		leader.pause(length)
+		w.until(w.now + 3*time.Second)
+		if w.leader() != leader || leader.seen.epoch != epoch {
+			t.Fatalf("seed %d: a stall of %v caused an election: %s", seed, length, w.situation())
+		}
+		w.isolates(leader, true, true, length)
+		w.until(w.now + length)
+		if w.leader() == leader {
+			t.Errorf("seed %d: an outage of %v caused no election: %s", seed, length, w.situation())
+		}
+		w.holds(t)
 	}
 }
 

@@ -206,6 +206,7 @@ type exchange struct {
 	deadline time.Duration
 	progress func()        // if not nil, called now and then while the response arrives
 	reported time.Duration // when progress was last called, or else when the request was made
+	check    *machineCheck // nil if the listener's machine is not checked
 }
 
 // caller is a host's client for one address, with at most one connection. It dials on first use. If
@@ -344,6 +345,9 @@ func (k *caller) transmit(x *exchange) {
 		x.open = false
 		k.n.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 		return
+	}
+	if x.check != nil {
+		x.check.start()
 	}
 	c.asked++
 	if c.asked > 1 && k.single {

@@ -70,6 +70,8 @@ type plan struct {
 	neighbours bool
 	// fencing means that members check for cloned disks and foreign peers, as real ones do.
 	fencing bool
+	// checksMachines means that voters tell a leader's dead machine from its stalled process, as real ones do.
+	checksMachines bool
 
 	aside    bool                      // a member that stays partitioned after healing can still reach the observers
 	autoJoin bool                      // eligible non-voters ask to become voters
@@ -80,7 +82,7 @@ type plan struct {
 // generation is the version of the plan generator. A new choice or fault gets a new generation, and is
 // drawn after all existing ones. That way the regression seeds in testdata, run with their own
 // generation, keep producing the plans with which they failed.
-const generation = 19
+const generation = 20
 
 // draw generates the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -231,6 +233,8 @@ func drawAs(seed uint64, generation int) plan {
 		p.bytesPerSecond = oneOf(d, 0, 0, 0, 3_000, 20_000, 200_000)
 		p.distance = oneOf(d, 0, 0, 2*time.Millisecond, 100*time.Millisecond)
 	}
+	// Without the check, members behave like older releases, or like those behind a service mesh.
+	p.checksMachines = generation >= 20 && d.chance(0.8)
 	return p
 }
 
@@ -248,7 +252,7 @@ func (p plan) String() string {
 	fmt.Fprintf(&b, "  %v; jobs interleaved %v, scrub every %v\n", p.snapshots, p.interleaved, p.scrubInterval)
 	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)
 	fmt.Fprintf(&b, "  addresses go wrong %v, to another quorum too %v, bootstrap servers have names of their own %v\n", p.misnamed, p.neighbours, p.apart)
-	fmt.Fprintf(&b, "  members check for clones %v\n", p.fencing)
+	fmt.Fprintf(&b, "  members check for clones %v, and for dead machines %v\n", p.fencing, p.checksMachines)
 	if p.consumers > 0 {
 		fmt.Fprintf(&b, "  %d consumers, of the newer protocol %v, silent while they are busy %v\n", p.consumers, p.newer, p.busy)
 	}

@@ -16,7 +16,7 @@ func quiet(seed uint64, voters int) plan {
 		electionTimeout: time.Second, fetchTimeout: 2 * time.Second, requestTimeout: 2 * time.Second,
 		retryBackoff: 20 * time.Millisecond, fetchMaxWait: 500 * time.Millisecond, fetchMaxBytes: 1 << 20, segmentBytes: 1 << 30,
 		delayMin: 500 * time.Microsecond, delayMean: 500 * time.Microsecond, flushMean: time.Millisecond, flushLate: 100 * time.Microsecond,
-		window: 1, think: 20 * time.Millisecond, operations: 120, down: 200 * time.Millisecond,
+		window: 1, think: 20 * time.Millisecond, operations: 120, down: 200 * time.Millisecond, checksMachines: true,
 	}
 }
 

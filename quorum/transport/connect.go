@@ -21,7 +21,8 @@ type checkedConn struct {
 	in         *bufio.Reader
 	certified  raft.NodeID // node ID in the peer's certificate; None on a plaintext connection
 	versions   wire.Versions
-	generation uint32 // Peers.renewed at creation; the connection is outdated once they differ
+	roundTrip  time.Duration // how long the latest exchange of ApiVersions took
+	generation uint32        // Peers.renewed at creation; the connection is outdated once they differ
 }
 
 func hostPort(to raft.Destination) string {
@@ -91,7 +92,9 @@ func (p *Peers) connect(ctx context.Context, to raft.Destination) (*checkedConn,
 // handshake exchanges ApiVersions and checks the peer's identity.
 func (c *checkedConn) handshake(ctx context.Context, codec *wire.Codec) (err error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.net.SetDeadline(time.Unix(1, 0)) })
+	began := time.Now()
 	c.versions, err = shakeHands(c.net, c.in, codec)
+	c.roundTrip = time.Since(began)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}

@@ -52,6 +52,9 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	sortPenalizedLast(ctx, hosts)
 	var dialer net.Dialer
+	if ctx.Value(handshakeOnlyKey{}) != nil {
+		dialer.Control = hideFromListener
+	}
 	var last error
 	for i, h := range hosts {
 		if deadline, ok := ctx.Deadline(); ok { // an unresponsive address must leave time for the others

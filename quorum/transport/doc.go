@@ -5,7 +5,8 @@
 //     a response may be a file section, which the kernel sends without a copy in user space.
 //   - Unauthenticated limits the connections that have not authenticated yet. They compute in turns (turns.go), and for at
 //     most half of the time (duty.go).
-//   - Peers sends the core's requests to other members, over one connection each, and reports the results.
+//   - Peers sends the core's requests to other members, over one connection each, and reports the results. It also reports
+//     that a member's process has exited (reconnect.go) or that its machine is dead (machine.go).
 //
 // Close waits until all goroutines have exited.
 //

@@ -51,11 +51,16 @@ type Peers struct {
 	// RequestTimeout limits dialing (including the handshakes) and each request. A large response
 	// extends it while it arrives (see Extend). A timeout closes the connection.
 	RequestTimeout time.Duration
+	// FetchTimeout is raft.Config.FetchTimeout, from which the times of the check for a dead machine derive.
+	FetchTimeout time.Duration
 	// OnReply, OnLost and OnProgress are called from the goroutines of Peers, one call at a time per destination.
 	// They may block, but must return before the owner calls Close. OnProgress may be nil.
 	OnReply    func(Reply)
 	OnLost     func(raft.ConnectionLost)
 	OnProgress func(raft.Receiving)
+	// OnSilent is called like OnLost if a voter's Fetch is overdue, and the peer's machine completes no TCP handshake either (machine.go).
+	// If it is nil, machines are not checked.
+	OnSilent func(raft.Destination)
 	// OnDial gets the result of each attempt to open a connection, including the handshakes. It is called like OnReply, but calls for one
 	// destination may overlap. It may be nil.
 	OnDial func(to raft.Destination, err error)
@@ -69,6 +74,8 @@ type Peers struct {
 
 	spares    map[raft.NodeID]spare
 	preparing map[raft.NodeID]bool // members whose spare connection is being opened or checked
+	// roundTrips has, for each member that KeepSpares has reached, how long the latest check of the spare connection took.
+	roundTrips map[raft.NodeID]time.Duration
 }
 
 // Renew replaces each connection before its next request. Call it when the TLS configuration has
@@ -117,6 +124,7 @@ func (p *Peers) start() {
 	if p.peers == nil {
 		p.peers = map[raft.NodeID]*peer{}
 		p.spares, p.preparing = map[raft.NodeID]spare{}, map[raft.NodeID]bool{}
+		p.roundTrips = map[raft.NodeID]time.Duration{}
 		p.closed = make(chan struct{})
 	}
 }
@@ -331,6 +339,11 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 func (w *peer) use(checked *checkedConn) *conn {
 	c := &conn{checkedConn: checked, peer: w, ended: make(chan struct{})}
 	checked.socket.setNonblocking()
+	if w.owner.OnSilent != nil && w.to.ID >= 0 {
+		c.silence = time.NewTimer(time.Hour)
+		c.silence.Stop()
+		w.owner.wg.Go(c.watchMachine)
+	}
 	w.owner.wg.Go(c.read)
 	return c
 }
@@ -346,8 +359,9 @@ func (c *conn) from() *raft.Peer {
 // conn is one connection to a peer. Responses come in the order of the requests.
 type conn struct {
 	*checkedConn
-	peer  *peer
-	ended chan struct{}
+	peer    *peer
+	ended   chan struct{}
+	silence *time.Timer // fires when a response becomes overdue; nil if the peer's machine is not checked
 
 	mu       sync.Mutex
 	next     int32
@@ -360,7 +374,9 @@ type pending struct {
 	correlation raft.Correlation
 	sent        time.Time
 	deadline    time.Time
-	reported    time.Time // when OnProgress was last called; at first the same as sent
+	reported    time.Time     // when OnProgress was last called; at first the same as sent
+	patience    time.Duration // see Peers.patience
+	overdue     time.Time     // when the peer's machine is checked, unless the response makes progress; zero: never
 }
 
 // write sends one request. After an error the caller must call end, which reports the request as
@@ -412,7 +428,9 @@ func (c *conn) begin(r outbound, version int16) (frame []byte, open bool) {
 	now := time.Now()
 	c.inFlight = append(c.inFlight, pending{
 		header: h, correlation: r.send.Correlation, sent: now, deadline: now.Add(c.peer.owner.RequestTimeout), reported: now,
+		patience: c.peer.owner.patience(r.send.Request),
 	})
+	c.expectProgress(&c.inFlight[len(c.inFlight)-1])
 	frame, err := c.peer.owner.Codec.EncodeRequest(version, h.Correlation, r.send.Request, r.tag)
 	if err != nil {
 		panic(fmt.Sprintf("transport: %v", err)) // VersionFor has confirmed that it can be encoded

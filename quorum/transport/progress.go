@@ -54,6 +54,7 @@ func (c *conn) received(bytes int) (_ raft.Correlation, due bool) {
 	}
 	p, timeout := &c.inFlight[0], c.peer.owner.RequestTimeout
 	p.deadline = Extend(p.deadline, bytes, timeout)
+	c.expectProgress(p)
 	if time.Since(p.reported) < timeout/reportsPerTimeout {
 		return 0, false
 	}

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -33,6 +34,7 @@ func (p *Peers) KeepSpares(ctx context.Context, members map[raft.NodeID][]raft.D
 			delete(p.spares, id)
 		}
 	}
+	maps.DeleteFunc(p.roundTrips, func(id raft.NodeID, _ time.Duration) bool { return members[id] == nil })
 	for id, addresses := range members {
 		if p.preparing[id] || isClosed(p.closed) {
 			continue
@@ -47,6 +49,7 @@ func (p *Peers) KeepSpares(ctx context.Context, members map[raft.NodeID][]raft.D
 			delete(p.preparing, id)
 			if checked != nil {
 				p.spares[id] = spare{checkedConn: checked, answered: time.Now()}
+				p.roundTrips[id] = checked.roundTrip
 			}
 		})
 	}
@@ -69,6 +72,14 @@ func (p *Peers) prepare(ctx context.Context, old *checkedConn, addresses []raft.
 		}
 	}
 	return nil
+}
+
+// roundTripTo returns the latest round trip to a member, including the time in queues. It is known only between two voters.
+func (p *Peers) roundTripTo(id raft.NodeID) (roundTrip time.Duration, known bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	roundTrip, known = p.roundTrips[id]
+	return roundTrip, known
 }
 
 // takeSpare removes and returns the spare connection to a destination, or nil.

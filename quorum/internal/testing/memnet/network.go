@@ -34,6 +34,7 @@ type Network struct {
 	names     map[string]netip.Addr
 	redirects map[string]netip.AddrPort
 	cuts      map[route]bool
+	stalls    map[route]bool // the cuts that let dials through
 	paths     map[route]*path
 	listeners map[netip.AddrPort]*listener
 	streams   map[*stream]bool
@@ -69,6 +70,7 @@ func New(latency time.Duration) *Network {
 		names:     map[string]netip.Addr{"localhost": Loopback},
 		redirects: map[string]netip.AddrPort{},
 		cuts:      map[route]bool{},
+		stalls:    map[route]bool{},
 		paths:     map[route]*path{},
 		listeners: map[netip.AddrPort]*listener{},
 		streams:   map[*stream]bool{},
@@ -107,13 +109,22 @@ func (n *Network) Redirect(address string, to netip.AddrPort) {
 // hang. If reset is true, their open connections fail instead of waiting.
 func (n *Network) Cut(from, to netip.Addr, reset bool) { n.setCut(route{from, to}, true, reset) }
 
-// Heal undoes Cut. Data that was held back arrives late, as with TCP.
+// Stall is like Cut, but dials succeed, as they do while the kernel runs and the process does not.
+func (n *Network) Stall(from, to netip.Addr) {
+	n.Cut(from, to, false)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stalls[route{from, to}] = true
+}
+
+// Heal undoes Cut and Stall. Data that was held back arrives late, as with TCP.
 func (n *Network) Heal(from, to netip.Addr) { n.setCut(route{from, to}, false, false) }
 
 func (n *Network) setCut(r route, cut, reset bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cuts[r] = cut
+	delete(n.stalls, r)
 	for s := range n.streams {
 		if s.route == r {
 			s.update(func() { s.held, s.reset = cut, s.reset || reset })
@@ -121,11 +132,11 @@ func (n *Network) setCut(r route, cut, reset bool) {
 	}
 }
 
-// Reaches reports whether data from one host arrives at the other.
+// Reaches reports whether packets from one host arrive at the kernel of the other.
 func (n *Network) Reaches(from, to netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.cuts[route{from, to}]
+	return !n.cuts[route{from, to}] || n.stalls[route{from, to}]
 }
 
 // Listen listens on an address. Port 0 picks a port that was never used before. An empty host, like 0.0.0.0, accepts

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package transport
+
+import "syscall"
+
+func hideFromListener(string, string, syscall.RawConn) error { return nil }
