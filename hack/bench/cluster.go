@@ -98,6 +98,23 @@ func newCluster(ctx context.Context, s system, o *options, fail func(error)) (*c
 	return nil, fmt.Errorf("no block of ports from %d to %d is free", firstPort, endPort)
 }
 
+// addHosts gives each voter a network namespace. Call it before up.
+func (c *cluster) addHosts(ctx context.Context) error {
+	for i := range voters {
+		h, err := netlab.NewHost(ctx, i)
+		if err != nil {
+			return err
+		}
+		c.hosts = append(c.hosts, h)
+		if name := c.options.congestion; name != "" {
+			if err := h.SetCongestionControl(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // up starts the voters and returns their leader.
 func (c *cluster) up(ctx context.Context, properties ...string) (*member, error) {
 	c.properties = properties

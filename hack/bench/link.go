@@ -74,7 +74,7 @@ func enterNetlab(chosen []scenario) (ran bool, err error) {
 	if netlab.Inside() {
 		return false, netlab.SetUp(ctx)
 	}
-	if !slices.ContainsFunc(chosen, func(s scenario) bool { return strings.HasPrefix(s.name, "link=") }) {
+	if !slices.ContainsFunc(chosen, func(s scenario) bool { return strings.HasPrefix(s.name, "link=") || s.name == droppedScenario }) {
 		return false, nil
 	}
 	cmd, err := netlab.Isolated(ctx, os.Args[1:]...)
@@ -105,17 +105,8 @@ type limited struct {
 // onLink starts the voters, times a large write that nothing competes with, and calls f.
 func onLink(mbit int, f func(context.Context, *limited) error) measurement {
 	return func(ctx context.Context, c *cluster) (_ figures, err error) {
-		for i := range voters {
-			h, err := netlab.NewHost(ctx, i)
-			if err != nil {
-				return nil, err
-			}
-			c.hosts = append(c.hosts, h)
-			if name := c.options.congestion; name != "" {
-				if err := h.SetCongestionControl(ctx, name); err != nil {
-					return nil, err
-				}
-			}
+		if err := c.addHosts(ctx); err != nil {
+			return nil, err
 		}
 		l := &limited{cluster: c, mbit: mbit, figures: figures{}}
 		if l.leads, err = c.up(ctx); err != nil {

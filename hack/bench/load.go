@@ -31,6 +31,7 @@ type workload struct {
 	interval         time.Duration // between the starts of a writer's appends; 0: none
 	total            int64         // the writers stop after this many values; 0: no limit
 	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
+	tables           bool          // the system ours writes with client.Table instead of franz-go
 }
 
 const (

@@ -183,8 +183,31 @@ const settle = 250 * time.Millisecond
 
 // gapOf measures the longest time without an acknowledgement, both before and after an event.
 func gapOf(event func(ctx context.Context, c *cluster, leader *member) error, properties ...string) measurement {
+	return gapUnder(faultWorkload(), event, properties...)
+}
+
+func faultWorkload() workload {
 	w := usual(16, 1)
 	w.clients, w.faults = 4, true
+	return w
+}
+
+// droppedGap is the gap when all packets of the leader are dropped, as after a power failure.
+func droppedGap(ctx context.Context, c *cluster) (figures, error) {
+	if err := c.addHosts(ctx); err != nil {
+		return nil, err
+	}
+	w := faultWorkload()
+	w.tables = true
+	return gapUnder(w, func(ctx context.Context, c *cluster, leader *member) error {
+		if err := c.hosts[leader.ID].Disconnect(ctx); err != nil {
+			return err
+		}
+		return freeze(ctx, c, leader)
+	})(ctx, c)
+}
+
+func gapUnder(w workload, event func(ctx context.Context, c *cluster, leader *member) error, properties ...string) measurement {
 	return stage{workload: w, properties: properties}.then(func(ctx context.Context, l *load) (figures, error) {
 		if err := l.warmUp(ctx); err != nil {
 			return nil, err
@@ -217,7 +240,7 @@ func stopBy(by syscall.Signal) func(context.Context, *cluster, *member) error {
 	}
 }
 
-// freeze stops the leader's process. Its connections stay open, as they do when a machine loses power.
+// freeze stops the leader's process. Its connections stay open, and its kernel still accepts new ones.
 func freeze(ctx context.Context, _ *cluster, leader *member) error {
 	err := leader.process.Signal(syscall.SIGSTOP)
 	pause(ctx, faultAttemptMax) // until the responses that it had sent have arrived

@@ -113,6 +113,10 @@ func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) 
 	if q.bare {
 		return &bareClient{protocol: &kafkaProtocol{}, addresses: c.clientAddresses(leader)}, nil
 	}
+	if w.tables {
+		t, err := openTable(context.Background(), c, leader)
+		return tableClient{table: t}, err
+	}
 	if !q.tls {
 		return newProducer(c.clientAddresses(leader), w)
 	}

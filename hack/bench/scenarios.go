@@ -31,6 +31,9 @@ var (
 	onlyOurs  = []kind{oursKind}
 )
 
+// droppedScenario needs a network namespace for each voter.
+const droppedScenario = "gap=dropped"
+
 func peerScenarios() []scenario {
 	hashi := cell{entrant: string(hashicorpKind)}
 	least, plaintext := cell{entrant: string(floorKind)}, cell{entrant: string(oursKind)}
@@ -61,7 +64,11 @@ func peerScenarios() []scenario {
 		{"join=snapshot", "an empty disk joins from a snapshot", joining, join(fromSnapshot), []row{show(joinRate, atLeast(600, cell{}))}},
 		{"join=log", "an empty disk joins from the log", joining, join(fromLog), []row{show(joinRate, atLeast(900, cell{}))}},
 		{"gap=kill", "kill -9 of the leader", electing, gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
-		{"gap=silent", "the leader goes silent", electing, gapOf(freeze), []row{show(gap, atMost(3150, cell{}))}},
+		{
+			droppedScenario, "the leader's packets are dropped", electing, droppedGap,
+			[]row{show(gap, atMost(1200, cell{}), atMost(1, cell{entrant: string(etcdKind)}))},
+		},
+		{"gap=silent", "the leader's process is frozen", electing, gapOf(freeze), []row{show(gap, atMost(3150, cell{}))}},
 		{
 			"gap=silent1s", "the same, with a timeout of 1 s for all", electing, gapOf(freeze, "controller.quorum.fetch.timeout.ms=1000"),
 			[]row{show(gap, atMost(1, cell{entrant: string(etcdKind)}).of(bareKind))},

@@ -200,3 +200,18 @@ func (s tableStore) increment(ctx context.Context, key string) error {
 }
 
 func (s tableStore) close() { s.table.Close() }
+
+// tableClient writes with Table.Put.
+type tableClient struct{ table *quorumclient.Table }
+
+// put ignores the short timeout of an attempt, because a Table leaves a silent leader by itself. The client's timeout and close end it.
+func (c tableClient) put(ctx context.Context, b batch) error {
+	for key, value := range b.records() {
+		if _, err := c.table.Put(context.WithoutCancel(ctx), string(key), value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c tableClient) close() { c.table.Close() }

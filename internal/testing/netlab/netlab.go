@@ -119,6 +119,11 @@ func (h *Host) SetCongestionControl(ctx context.Context, name string) error {
 	return run(ctx, h.Command(), "ip route replace 10.77.0.0/24 dev eth0 src "+h.IP+h.routeOptions)
 }
 
+// Disconnect drops all packets to and from the host from now on. Neither side gets an error.
+func (h *Host) Disconnect(ctx context.Context) error {
+	return run(ctx, nil, "ip link set "+h.port+" nomaster")
+}
+
 // Sent returns the bytes that the host has sent, including the headers of packets.
 func (h *Host) Sent() (int64, error) {
 	const sentColumn = 8
