@@ -83,7 +83,8 @@ docs: ## Build the manual as a site into dist/site, and check its links; SERVE=1
 	PYTHONDONTWRITEBYTECODE=1 NO_MKDOCS_2_WARNING=1 "$$(hack/tools/program mkdocs)" $(if $(SERVE),serve,build) --config-file hack/docs/mkdocs.yml
 
 .PHONY: generate
-generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference
+generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference; tidy the modules that import this one
+	for mod in $$(git grep -l '^replace github.com/kraft-operator/kraft-operator ' -- '*/go.mod'); do go mod tidy -C "$$(dirname $$mod)" || exit; done
 	go generate ./...
 	gen=$$(go tool -n controller-gen) && cd docs/examples/controller && $$gen object crd rbac:roleName=manager paths=./... output:crd:dir=config/crd/bases
 
