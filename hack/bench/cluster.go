@@ -230,13 +230,15 @@ func (m *member) stop(by syscall.Signal) {
 }
 
 func (c *cluster) leader(ctx context.Context) (leader *member, s state, err error) {
-	err = await(ctx, "a leader", func() bool {
+	err = awaitChecked(ctx, "a leader", func() (bool, error) {
+		var failed error
 		for _, leader = range c.members[:voters] {
 			if s, err = c.system.state(ctx, leader); err == nil && s.Leads {
-				return true
+				return true, nil
 			}
+			failed = errors.Join(failed, err)
 		}
-		return false
+		return false, failed
 	})
 	return leader, s, err
 }
@@ -248,9 +250,9 @@ func (c *cluster) catchUp(ctx context.Context, members ...*member) error {
 		return err
 	}
 	for _, m := range members {
-		if err := await(ctx, fmt.Sprintf("member %d to catch up", m.ID), func() bool {
+		if err := awaitChecked(ctx, fmt.Sprintf("member %d to catch up", m.ID), func() (bool, error) {
 			s, err := c.system.state(ctx, m)
-			return err == nil && s.Committed >= target.Committed
+			return s.Committed >= target.Committed, err
 		}); err != nil {
 			return err
 		}
@@ -299,12 +301,24 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func await(ctx context.Context, what string, done func() bool) error {
-	for !done() {
+	return awaitChecked(ctx, what, func() (bool, error) { return done(), nil })
+}
+
+// awaitChecked is await for a check that can fail. If the context ends first, the result includes the check's last error.
+func awaitChecked(ctx context.Context, what string, check func() (done bool, err error)) error {
+	var last error
+	for {
+		done, err := check()
+		if done && err == nil {
+			return nil
+		}
+		if err != nil && ctx.Err() == nil {
+			last = err
+		}
 		if !pause(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
+			return fmt.Errorf("wait for %s: %w", what, errors.Join(context.Cause(ctx), last))
 		}
 	}
-	return nil
 }
 
 // pause sleeps, and returns false if the context ended first.

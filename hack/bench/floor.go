@@ -48,7 +48,7 @@ func runFloor(ctx context.Context, a assignment) error {
 	var followers []net.Conn
 	for _, m := range a.Voters[1:] {
 		var conn net.Conn
-		if err := await(ctx, "a follower", func() bool { conn, err = dial(ctx, m.Peer); return err == nil }); err != nil {
+		if err := awaitChecked(ctx, "a follower", func() (bool, error) { conn, err = dial(ctx, m.Peer); return true, err }); err != nil {
 			return err
 		}
 		followers = append(followers, conn)

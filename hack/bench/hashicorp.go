@@ -41,7 +41,7 @@ func (hashicorp) snapshot(ctx context.Context, _ *cluster, leader *member) error
 }
 
 func (h hashicorp) awaitStart(ctx context.Context, m *member) error {
-	return await(ctx, "a member to start", func() bool { _, err := h.state(ctx, m); return err == nil })
+	return awaitChecked(ctx, "a member to start", func() (bool, error) { _, err := h.state(ctx, m); return true, err })
 }
 
 func runHashicorp(ctx context.Context, a assignment) error {

@@ -251,7 +251,7 @@ func handOver(ctx context.Context, c *cluster, leader *member) error {
 	if err := c.system.(elective).handOver(ctx, c, leader, c.after(leader, 1)); err != nil {
 		return err
 	}
-	return await(ctx, "another leader", func() bool { next, _, err := c.leader(ctx); return err == nil && next != leader })
+	return awaitChecked(ctx, "another leader", func() (bool, error) { next, _, err := c.leader(ctx); return next != leader, err })
 }
 
 // roll restarts the followers, hands off leadership, and restarts the old leader.

@@ -148,10 +148,12 @@ func (quorum) admit(context.Context, *member, *member) error { return nil }
 
 // snapshot waits for all voters, because each makes its own.
 func (q quorum) snapshot(ctx context.Context, c *cluster, _ *member) error {
-	return await(ctx, "snapshots", func() bool {
-		return !slices.ContainsFunc(c.members, func(m *member) bool {
-			s, err := q.status(ctx, m)
-			return err != nil || s.LogStartOffset < s.HighWatermark*9/10
-		})
+	return awaitChecked(ctx, "snapshots", func() (bool, error) {
+		for _, m := range c.members {
+			if s, err := q.status(ctx, m); err != nil || s.LogStartOffset < s.HighWatermark*9/10 {
+				return false, err
+			}
+		}
+		return true, nil
 	})
 }

@@ -3,6 +3,7 @@ package scenario
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
+// kubectlTimeout ends a command that has no timeout of its own, such as a delete that waits for a finalizer.
+const kubectlTimeout = 15 * time.Minute
+
 // Kubectl runs a kubectl command, and prints it with its output.
 func (r *Run) Kubectl(ctx context.Context, args ...string) error {
 	_, err := r.KubectlOutput(ctx, args...)
@@ -21,9 +25,11 @@ func (r *Run) Kubectl(ctx context.Context, args ...string) error {
 
 func (r *Run) KubectlOutput(ctx context.Context, args ...string) (string, error) {
 	r.Printf("   $ kubectl %s", Quote(args))
+	ctx, cancel := context.WithTimeout(ctx, kubectlTimeout)
+	defer cancel()
 	out, err := r.Show(exec.CommandContext(ctx, "kubectl", args...))
 	if err != nil {
-		return "", fmt.Errorf("kubectl %s: %w", Quote(args), err)
+		return "", fmt.Errorf("kubectl %s: %w", Quote(args), errors.Join(err, ctx.Err()))
 	}
 	return out, nil
 }
