@@ -18,6 +18,7 @@ jobs:
         - {phases: interop-versions, root: false}
         - {phases: e2e-rot interop-silence, root: true}
         - {phases: ecosystem churn, root: true}
+        - {phases: demo-runtime, root: true}
     name: ${{ matrix.phases }}
     uses: ./.github/workflows/phases.yaml
     with:
