@@ -58,7 +58,8 @@ type MetadataQuorumReconciler struct {
 	Render func(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*resources.Stored, error)
 	// Now is the clock. Nil means time.Now.
 	Now func() time.Time
-	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff.
+	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff. It is for tests, and
+	// keeps the scheduling of production: the shorter intervals shrink in proportion. Timeouts and safety limits stay.
 	MaxPoll time.Duration
 
 	// In-memory caches, for each quorum and for all of them.
@@ -165,7 +166,7 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
 		// Do not mark the responses as reported, so that the retries can use them. A retry that had to wait
 		// for a new poll would return without an error, which resets the backoff.
-		r.poller.Schedule(key, s.targets, s.backup.ip, r.next(refusedPoll))
+		r.poller.Schedule(key, s.targets, s.backup.ip, r.interval(refusedPoll))
 		return retry(err)
 	}
 	last := poll.Round{Targets: s.targets, Responses: s.responses, BackupIP: s.backup.ip, Backup: s.backup.state}
@@ -175,9 +176,13 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	if refused != nil && (refused.Stalled || (refused.optional && step.Stalled)) {
 		wait = max(wait, refusedPoll)
 	}
-	wait = r.next(wait, again)
+	wait = r.interval(wait)
+	if again > 0 && (wait == 0 || again < wait) {
+		wait = again
+	}
 	if len(step.Actions) == 0 && !r.cacheMayBeStale(s.mq) {
-		steady := s.steady(step) && again == 0 && r.MaxPoll == 0
+		writeDueFirst := again > 0 && again < r.interval(quietPeriod) // before the next full poll of a steady quorum
+		steady := s.steady(step) && !writeDueFirst
 		if !steady || !r.poller.ScheduleChecks(key, last) {
 			r.poller.Schedule(key, s.targets, s.backup.ip, wait)
 		}
@@ -236,17 +241,6 @@ func onlyConflicts(err error) bool {
 	return apierrors.IsConflict(err)
 }
 
-// next returns the shortest non-zero wait, limited by MaxPoll.
-func (r *MetadataQuorumReconciler) next(waits ...time.Duration) time.Duration {
-	soonest := r.MaxPoll
-	for _, w := range waits {
-		if w > 0 && (soonest == 0 || w < soonest) {
-			soonest = w
-		}
-	}
-	return soonest
-}
-
 func (r *MetadataQuorumReconciler) now() time.Time {
 	if r.Now != nil {
 		return r.Now()
@@ -273,7 +267,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	r.cache = mgr.GetCache()
 	r.Client = kube.WithoutStubs(r.Client, r.APIReader)
 	workers := cmp.Or(r.Workers, DefaultWorkers)
-	r.poller = poll.New(r.Admin, workers, quietPeriod)
+	r.poller = poll.New(r.Admin, workers, r.interval(quietPeriod))
 	for _, kind := range []client.Object{&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Service{}, &appsv1.ControllerRevision{}} {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind, quorumIndex, quorumLabel); err != nil {
 			return fmt.Errorf("index %T by quorum: %w", kind, err)
@@ -296,7 +290,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 			MaxConcurrentReconciles: workers,
 			CacheSyncTimeout:        cacheSyncTimeout,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
-				minBackOff, cmp.Or(r.MaxPoll, maxBackOff)),
+				minBackOff, r.interval(maxBackOff)),
 		}).
 		Complete(r)
 }

@@ -39,7 +39,7 @@ const (
 func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (err error) {
 	sec := s.security
 	read := cachedSecrets{at: s.obs.Now, live: map[string]*corev1.Secret{}}
-	if kept := r.quorums.get(s.mq).secrets; kept != nil && s.cached && s.obs.Now.Sub(kept.at).Abs() < r.next(secretsCacheTTL) {
+	if kept := r.quorums.get(s.mq).secrets; kept != nil && s.cached && s.obs.Now.Sub(kept.at).Abs() < r.interval(secretsCacheTTL) {
 		read = cachedSecrets{at: kept.at, live: maps.Clone(kept.live)}
 	}
 	sec.live = read.live

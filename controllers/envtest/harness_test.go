@@ -98,7 +98,7 @@ func startOperator(ctx context.Context, ns string, opts ...operatorOption) *oper
 	r := &controllers.MetadataQuorumReconciler{
 		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
 		Admin: controllers.NewAdmin(nil), DefaultImage: o.image,
-		MaxPoll: 200 * time.Millisecond, // poll faster than in production
+		MaxPoll: 1500 * time.Millisecond, // a twentieth of production's
 	}
 	if o.change != nil {
 		o.change(r)

@@ -34,11 +34,15 @@ func (a *watchedAdmin) Look(ctx context.Context, targets []controllers.Target) [
 	return responses
 }
 
-// The other specs set MaxPoll, which turns off the checks of a steady quorum.
-var _ = It("With the polling of production, the operator checks a steady quorum at its leader, and reports its data limit", long, func(ctx SpecContext) {
+var _ = DescribeTable("The operator checks a steady quorum at its leader, and reports its data limit", func(ctx SpecContext, production bool) {
 	ns := newNamespace(ctx)
 	admin := &watchedAdmin{QuorumAdmin: controllers.NewAdmin(nil)}
-	startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { r.MaxPoll, r.Admin = 0, admin }))
+	startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) {
+		r.Admin = admin
+		if production {
+			r.MaxPoll = 0
+		}
+	}))
 	mq := testQuorum(ns, "q").create(ctx)
 	expectCurrent(ctx, mq)
 	checks := admin.leaderChecks.Load()
@@ -52,4 +56,7 @@ var _ = It("With the polling of production, the operator checks a steady quorum 
 	Eventually(func() any { return eventsOf(ctx, mq, v1alpha1.ReasonDataLimitReached) }).WithContext(ctx).ShouldNot(BeEmpty())
 	admin.atLimit.Store(false)
 	expectCurrent(ctx, mq)
-}, SpecTimeout(4*time.Minute), slow)
+},
+	Entry("with the intervals of this suite", false),
+	Entry("with the intervals of production", true, long, slow, SpecTimeout(4*time.Minute)),
+)

@@ -114,7 +114,7 @@ func (c *Cluster) start(ctx context.Context, o Options) (err error) {
 	}
 	operator := &controllers.MetadataQuorumReconciler{
 		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
-		Admin: controllers.NewAdmin(nil), DefaultImage: "quorum.test/quorum:test", MaxPoll: 200 * time.Millisecond,
+		Admin: controllers.NewAdmin(nil), DefaultImage: "quorum.test/quorum:test", MaxPoll: 1500 * time.Millisecond,
 	}
 	if err := operator.SetupWithManager(mgr); err != nil {
 		return fmt.Errorf("set up the operator: %w", err)
