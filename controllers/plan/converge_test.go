@@ -20,6 +20,7 @@ func (m *model) reconcile(works int) Step {
 	m.checkAdvice(s.Message)
 	m.checkUpdate(o, s)
 	m.checkLeaderless(s)
+	m.checkAges(o, s)
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)

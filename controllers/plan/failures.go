@@ -55,7 +55,7 @@ func (o Observation) memberFailure(p *Pod, earlier string) string {
 		return ""
 	}
 	reason, why := o.notReadyCause(p)
-	waits := slices.Contains(slowProblems, p.Problem) && o.Now.Sub(p.Created) <= o.Want.MemberTimeout
+	waits := slices.Contains(slowProblems, p.Problem) && o.unready(p) <= o.Want.MemberTimeout
 	if p.Rejected || (why != "" && !waits) {
 		return reason
 	}

@@ -216,30 +216,21 @@ func canaries(o Observation) []member {
 	})
 }
 
-// unready returns how long a Pod has not been ready.
-func (o Observation) unready(p *Pod) time.Duration {
-	if p.UnreadySince.IsZero() {
-		return o.Now.Sub(p.Created)
-	}
-	return o.Now.Sub(p.UnreadySince)
-}
-
 // settled requires that the member has been ready and caught up for minReadySeconds.
 func settled(o Observation, m member) Finding {
 	p, subject := m.pod, checkMember.about(m.id)
-	unready := o.unready(p)
 	switch reason, why := o.notReadyCause(p); {
 	case p.Rejected:
 		return Finding{
 			Subject: subject, Reason: reason, Stalled: true,
 			Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name, parenthesis(why), rejectedRetry),
 		}
-	case o.outOfService(p), !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
+	case o.outOfService(p), !p.Ready && why != "" && o.unready(p) > o.stallsAfter(p.Problem):
 		return Finding{
 			Subject: subject, Reason: reason, Stalled: true,
 			Message: fmt.Sprintf("Pod %s is not ready: %s%s%s", p.Name, why, o.foreignMemberAdvice(m), o.corruptObserverAdvice(m)),
 		}
-	case !p.Ready && unready > o.Want.MemberTimeout:
+	case !p.Ready && o.unreadyUnderLeader(p) > o.Want.MemberTimeout:
 		// Point the user to the Pod's events, because the operator may lack permission to read them.
 		return Finding{
 			Subject: subject, Reason: reason, Stalled: true,
@@ -252,12 +243,8 @@ func settled(o Observation, m member) Finding {
 			Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why)),
 		}
 	case !o.caughtUp(m):
-		behind := o.Now.Sub(p.Created)
-		if progress, _, _ := o.progress(m.id); progress.CaughtUpAge != nil {
-			behind = *progress.CaughtUpAge
-		}
 		return Finding{
-			Subject: subject, Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout,
+			Subject: subject, Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: o.behindFor(m) > o.Want.MemberTimeout,
 			Message: fmt.Sprintf("member %s has not caught up with the leader yet", o.podName(m.id)),
 		}
 	}

@@ -28,7 +28,8 @@ var (
 // TestConvergence runs new random histories each time, and shrinks one that fails.
 func TestConvergence(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, nil, t.Fatalf)
+		ages := agesOf(rapid.Uint64().Draw(t, "ages"))
+		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, ages, nil, t.Fatalf)
 	})
 }
 
@@ -39,7 +40,7 @@ func TestHistories(t *testing.T) {
 		if i > 0 && i%5000 == 0 {
 			t.Logf("%d of %d", i, *histories)
 		}
-		n, failure := play(*firstHistory+i, Next)
+		n, failure := play(*firstHistory+i, agesOf(*firstHistory+i), Next)
 		if changes += n; failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
 			if failed++; failed == 10 {
@@ -53,7 +54,7 @@ func TestHistories(t *testing.T) {
 // In these histories a member is added in the same step that would restart another.
 func TestHistoriesThatOnceFailed(t *testing.T) {
 	for _, seed := range []uint64{1920, 6068} {
-		if _, failure := play(seed, Next); failure != "" {
+		if _, failure := play(seed, nil, Next); failure != "" {
 			t.Errorf("history %d: %s", seed, failure)
 		}
 	}
@@ -98,8 +99,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			for i := range uint64(5000) {
 				seed := (first[bug.name] + i) % 5000
-				if _, failure := play(seed, bug.plan); strings.Contains(failure, bug.failure) {
-					if _, without := play(seed, Next); without != "" {
+				if _, failure := play(seed, nil, bug.plan); strings.Contains(failure, bug.failure) {
+					if _, without := play(seed, nil, Next); without != "" {
 						t.Fatalf("history %d fails without the bug, too: %s", seed, without)
 					}
 					t.Logf("found by history %d", seed)
@@ -112,14 +113,14 @@ func TestPlantedBugsAreFound(t *testing.T) {
 }
 
 // play runs the history of a seed, and returns how often the voters changed or why it failed.
-func play(seed uint64, plan func(Observation) Step) (changes int, failure string) {
+func play(seed uint64, ages *rand.Rand, plan func(Observation) Step) (changes int, failure string) {
 	defer func() {
 		if failure != "" {
 			_ = recover() // the one below
 		}
 	}()
 	random := rand.New(rand.NewPCG(seed, 0))
-	m := history(func(from, to int) int { return from + random.IntN(to-from+1) }, plan, func(format string, args ...any) {
+	m := history(func(from, to int) int { return from + random.IntN(to-from+1) }, ages, plan, func(format string, args ...any) {
 		failure = fmt.Sprintf(format, args...)
 		panic(failure)
 	})
@@ -136,12 +137,23 @@ func (m *model) twice(o Observation) Step {
 }
 
 // history injects random faults into a quorum that the planner manages. The model's invariants must
-// hold after every action, and once the faults stop, the quorum must match the spec.
-func history(draw func(from, to int) int, plan func(Observation) Step, fail func(string, ...any)) *model {
+// hold after every action, and once the faults stop, the quorum must match the spec. With ages, the faults
+// begin in an old quorum, and otherwise before it is created.
+func history(draw func(from, to int) int, ages *rand.Rand, plan func(Observation) Step, fail func(string, ...any)) *model {
 	voters := int32(1 + 2*draw(0, 2))
 	m := newModel(voters, int32(draw(0, 3)), fail)
 	if plan != nil {
 		m.plan = plan
+	}
+	if ages != nil {
+		m.settle(300)
+		m.growOld(ages)
+		if ages.IntN(4) == 0 { // a fault that has the quiet quorum to itself
+			m.cutOff(m.leader)
+			for range 5 {
+				m.reconcile(everything)
+			}
+		}
 	}
 	m.want.DeleteWhenScaled = draw(0, 1) == 1
 	// With all kinds of fault enabled, the voter set rarely changes. So two of three histories use only
@@ -172,7 +184,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			m.kill(id)
 		case 4: // a process dies
 			if p := m.pods[id]; p != nil && p.Running {
-				p.Running, p.Ready, p.Created = false, false, m.now
+				m.crash(p)
 			}
 		case 5: // the kubelet evicts a Pod
 			if p := m.pods[id]; p != nil && !p.Terminating {
@@ -182,7 +194,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			if m.isCut(id) {
 				delete(m.cut, id)
 			} else {
-				m.cut[id] = m.now
+				m.cutOff(id)
 			}
 		case 7: // leadership moves by itself
 			if good := m.goodOrNone(); m.leader >= 0 && slices.Contains(good, id) && id != m.leader {

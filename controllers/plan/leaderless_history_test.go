@@ -81,6 +81,7 @@ func playLeaderless(seed uint64, plan func(Observation) Step) (restarts int, fai
 	})
 	m.plan = Next
 	m.settle(300)
+	m.growOld(agesOf(seed))
 	m.plan = plan
 	m.want.FetchTimeout = time.Duration(2+3*random.IntN(2)) * time.Second
 	h := &separation{model: m, random: random, specs: 1, admitted: map[string]bool{}}
@@ -130,11 +131,6 @@ func (h *separation) injectFault() {
 	case fault < 26 && h.disks() == len(h.voters()) && len(h.voters()) == h.wanted():
 		h.claimOf(p.NodeID).Deleting = true
 	}
-}
-
-// crash ends a member's process. The kubelet restarts it after two seconds.
-func (m *model) crash(p *modelPod) {
-	p.Running, p.Ready, p.crashed = false, false, m.now
 }
 
 // finish corrects the spec. That alone must repair the quorum, although the policy stays.

@@ -76,7 +76,8 @@ type model struct {
 	update updateState    // for the invariants of a rolling update
 
 	separates func(*modelPod) bool // simulates a NetworkPolicy that keeps a Pod from the other members; nil if there is none
-	outage    outageState          // for the invariants of restarts without a leader
+	ages      ageState
+	outage    outageState // for the invariants of restarts without a leader
 }
 
 // lateAction is a request that is still in flight.
@@ -113,6 +114,8 @@ type modelPod struct {
 	caughtUp time.Time
 	wasReady bool
 	crashed  time.Time // when its process last exited
+	// staleUntil is the time until which its readiness does not change, because its kubelet has stopped.
+	staleUntil time.Time
 }
 
 func newModel(voters, observers int32, fail func(string, ...any)) *model {
@@ -447,7 +450,7 @@ func (m *model) lead(id int32) {
 func (m *model) replicate() {
 	for id, p := range m.pods {
 		follows := p.Running && !p.Terminating && m.leader >= 0 && !m.isCut(id) && !m.claims[p.Claim].full
-		if ready := follows && m.now.Sub(p.Started) >= time.Second; ready != p.Ready {
+		if ready := follows && m.now.Sub(p.Started) >= time.Second; ready != p.Ready && m.now.After(p.staleUntil) {
 			p.Ready, p.ReadySince = ready, m.now
 		}
 		if follows && m.now.After(p.Started) {

@@ -79,6 +79,7 @@ func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
 	})
 	m.plan = Next
 	m.settle(300)
+	m.growOld(agesOf(seed))
 	m.plan = plan
 	h := rotation{model: m, random: random}
 	for round := range 2 + random.IntN(3) {

@@ -109,7 +109,7 @@ func (o Observation) observerHealth(m member) observerHealth {
 		return observerBroken
 	}
 	isNew := o.Now.Sub(m.claim.Created) < problemGrace
-	longUnready := p != nil && o.unready(p) > problemGrace
+	longUnready := p != nil && o.unreadyUnderLeader(p) > problemGrace
 	if isNew || longUnready {
 		return observerNotServing
 	}

@@ -163,7 +163,8 @@ func firstBrokenVoter(o Observation) Finding {
 		if replaceable := revisionStored(o) && !m.mayBeExcluded() && !m.pod.Silent; replaceable && o.outdated(m.pod) {
 			continue
 		}
-		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.outOfService(m.pod) || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {
+		lasts := m.pod.Rejected || o.outOfService(m.pod) || o.unready(m.pod) > o.stallsAfter(m.pod.Problem)
+		if reason, text := o.notReadyCause(m.pod); text != "" && lasts {
 			return Finding{Subject: checkMember.about(m.id), Reason: reason, Message: fmt.Sprintf("Pod %s (%s)%s", m.pod.Name, text, o.foreignMemberAdvice(m))}
 		}
 	}

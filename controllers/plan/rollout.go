@@ -233,7 +233,7 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 // longBehind reports whether the member has failed to catch up for at least silentAfter. Time before
 // the member's start or before the last election does not count.
 func (o Observation) longBehind(m member) bool {
-	if o.uptime(m.pod) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
+	if o.uptime(m.pod) < silentAfter || o.sinceElection() < silentAfter {
 		return false
 	}
 	p, _, ok := o.progress(m.id)

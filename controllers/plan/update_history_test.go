@@ -22,7 +22,7 @@ func TestUpdateHistories(t *testing.T) {
 	failed, reasons := 0, map[string]int{}
 	count := (*histories + 3) / 4 // each has three updates or more, and takes much longer than a history of another kind
 	for i := range count {
-		if failure := playUpdates(*firstHistory+i, Next, reasons); failure != "" {
+		if failure := playUpdates(*firstHistory+i, agesOf(*firstHistory+i), Next, reasons); failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
 			failed++
 		}
@@ -38,7 +38,7 @@ func TestUpdateHistories(t *testing.T) {
 // pass between two reconciles after an eviction.
 func TestUpdateHistoriesThatOnceFailed(t *testing.T) {
 	for _, seed := range []uint64{1453, 2473, 4061, 4484, 5232, 11011, 21601, 23147} {
-		if failure := playUpdates(seed, Next, map[string]int{}); failure != "" {
+		if failure := playUpdates(seed, nil, Next, map[string]int{}); failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", seed, failure)
 		}
 	}
@@ -103,7 +103,7 @@ func TestPlantedBugsInUpdatesAreFound(t *testing.T) {
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for seed := range uint64(1000) {
-				if strings.Contains(playUpdates(seed, bug.plan, map[string]int{}), bug.failure) && playUpdates(seed, Next, map[string]int{}) == "" {
+				if strings.Contains(playUpdates(seed, nil, bug.plan, map[string]int{}), bug.failure) && playUpdates(seed, nil, Next, map[string]int{}) == "" {
 					t.Logf("found by history %d", seed)
 					return
 				}
@@ -127,7 +127,7 @@ type updates struct {
 }
 
 // playUpdates runs the history of a seed, counts the reasons of its steps, and returns why it failed.
-func playUpdates(seed uint64, plan func(Observation) Step, reasons map[string]int) (failure string) {
+func playUpdates(seed uint64, ages *rand.Rand, plan func(Observation) Step, reasons map[string]int) (failure string) {
 	defer func() {
 		if failure != "" {
 			_ = recover() // the one below
@@ -140,6 +140,7 @@ func playUpdates(seed uint64, plan func(Observation) Step, reasons map[string]in
 	})
 	m.plan = Next
 	m.settle(300)
+	m.growOld(ages)
 	h := &updates{
 		model: m, random: random, planner: plan, specs: 1,
 		movesPods: random.IntN(2) == 0, crashes: map[string]bool{}, cannotCede: map[string]bool{},
@@ -281,7 +282,7 @@ func (h *updates) observersReturn() {
 
 func (h *updates) crashLeader() {
 	if p := h.pods[h.leader]; p != nil && p.Running && h.crashes[p.Revision] && h.now.Sub(h.electedAt) >= 2*time.Second {
-		p.Running, p.Ready, p.Created = false, false, h.now
+		h.crash(p)
 	}
 }
 

@@ -76,7 +76,7 @@ func (o Observation) broken(m member) bool {
 	case m.pod == nil:
 		return !m.missing(o) // a voter whose Pod is about to be created is not broken
 	}
-	return o.unready(m.pod) > o.Want.MemberTimeout
+	return o.behindFor(m) > o.Want.MemberTimeout
 }
 
 // staying returns a predicate for the voters that remain after the given voter and all other surplus
