@@ -104,6 +104,28 @@ func TestSlowHandshakeWithANewLeaderIsFinished(t *testing.T) {
 	})
 }
 
+// The lookup moves on to a follower. It and the table then wait for the same connection to the leader.
+func TestTableMakesNoSecondHandshakeAtASlowLeader(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3, Properties: []string{"client.read.replicas=leader"}}, func(t *testing.T, q *memquorum.Quorum) {
+		slow, leader := &dialCounter{q: q}, q.Leader().Address(config.Client)
+		slow.queueTime.Store(int64(5 * time.Second))
+		c := &client.Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			if address == leader {
+				return slow.dial(ctx, network, address)
+			}
+			return q.Net.Dial(ctx, network, address)
+		}}
+		table, err := c.OpenTable(t.Context(), append([]string{leader}, q.Addresses(config.Client)...), client.TableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		if dials, _ := slow.take(); dials != 1 {
+			t.Errorf("%d dials to the leader, want 1", dials)
+		}
+	})
+}
+
 func TestCallersThatGiveUpDoNotEndAHandshake(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		link := &dialCounter{q: q}

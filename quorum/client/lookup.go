@@ -256,7 +256,7 @@ func (s *session) ask(m *member, probing bool) {
 	}
 	asked := time.Now()
 	m.question = question{asked: asked, pending: true}
-	p := forRequest
+	p := forLookup
 	if probing {
 		p = forProbe
 	}
@@ -275,9 +275,10 @@ func (s *session) ask(m *member, probing bool) {
 }
 
 func (s *session) askMember(m *member, p purpose, asked time.Time) (t topology, err error) {
-	k, err := s.acquire(s.life, nil, m.address, p)
-	if err != nil {
-		return topology{}, err
+	got := s.awaitResult(s.life, nil, s.request(m.address, p))
+	k := got.conn
+	if k == nil {
+		return got.told, got.err
 	}
 	defer s.release(k)
 	if k.opened.After(asked) {

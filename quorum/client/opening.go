@@ -137,7 +137,7 @@ func (s *session) markOverdue(m *member, o *opening, accepted bool) {
 
 // recordFailure keeps the failure of a connection as a possible reason for a timeout, if a call is waiting for that connection.
 func (s *session) recordFailure(m *member, err error) {
-	if m.awaitedFor(forRequest, forLeader, forMove, forKgo) {
+	if m.awaitedFor(forLookup, forLeader, forMove, forKgo) {
 		s.trouble.unreachable(m.address, err, s.known.leader)
 	}
 }
@@ -151,6 +151,7 @@ func (s *session) opened(m *member, o *opening, result acquired, canceled bool) 
 	case result.err == nil:
 		m.forgetFailures()
 		s.trouble.reached(m.address)
+		m.tellLookups(result.conn.first)
 		s.put(m, result.conn)
 		m.budget.extra = min(m.budget.extra+1, len(m.waiters), maxInFlight-1)
 		s.openForWaiters(m)

@@ -36,11 +36,11 @@ type idleConn struct {
 type purpose uint8
 
 const (
-	forRequest purpose = iota // wait until the connection is open
-	forProbe                  // likewise, but a failure is not reported as the reason of a timeout
-	forLeader                 // give up when another member leads
-	forMove                   // wait until the connection is open, while the caller reads where it is
-	forKgo                    // give up on a member that does not lead, if another would be faster: franz-go then tries that
+	forLookup purpose = iota // wait until the connection is open; a new one has already asked for the topology
+	forProbe                 // likewise, but a failure is not reported as the reason of a timeout
+	forLeader                // give up when another member leads
+	forMove                  // wait until the connection is open, whoever leads
+	forKgo                   // give up on a member that does not lead, if another would be faster: franz-go then tries that
 )
 
 var (
@@ -57,6 +57,7 @@ type waiter struct {
 
 type acquired struct {
 	conn *conn
+	told topology // replaces conn for a lookup or probe that has waited for a new connection
 	err  error
 }
 
@@ -73,22 +74,26 @@ func (s *session) member(address string) *member {
 // acquire returns an idle connection to the address, or the next one that is released or opened. It also returns when the
 // channel closed is closed.
 func (s *session) acquire(ctx context.Context, closed <-chan struct{}, address string, p purpose) (*conn, error) {
-	w := s.request(address, p)
+	got := s.awaitResult(ctx, closed, s.request(address, p))
+	return got.conn, got.err
+}
+
+// awaitResult is the wait of acquire.
+func (s *session) awaitResult(ctx context.Context, closed <-chan struct{}, w *waiter) acquired {
 	if len(w.result) > 0 {
-		got := <-w.result
-		return got.conn, got.err
+		return <-w.result
 	}
 	var err error
 	select {
 	case got := <-w.result:
-		return got.conn, got.err
+		return got
 	case <-ctx.Done():
-		err = withAddress(address, context.Cause(ctx))
+		err = withAddress(w.address, context.Cause(ctx))
 	case <-closed:
 		err = ErrClosed
 	}
 	s.abandon(w)
-	return nil, err
+	return acquired{err: err}
 }
 
 // request is acquire without the wait. The caller must receive the result, or call abandon.
@@ -156,6 +161,18 @@ func (m *member) failWaiters(reason func(purpose) error) {
 			w.result <- acquired{err: err}
 		}
 		return err != nil
+	})
+}
+
+// tellLookups ends the waits for which the first response of a new connection suffices. If they took the connection, the session
+// would open a second one for the next caller.
+func (m *member) tellLookups(t topology) {
+	m.waiters = slices.DeleteFunc(m.waiters, func(w *waiter) bool {
+		asksForTopology := w.purpose == forLookup || w.purpose == forProbe
+		if asksForTopology {
+			w.result <- acquired{told: t}
+		}
+		return asksForTopology
 	})
 }
 
