@@ -51,7 +51,7 @@ linters:
     depguard:
       rules: # see ARCHITECTURE.md, "Import rules"
         pure-quorum: # the core takes values and returns values
-          files: ["**/quorum/raft/*.go", "**/addrbook/*.go", "**/fencing/*.go", "**/keyfilter/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "**/internal/shellquote/*.go", "!$test"]
+          files: ["**/quorum/raft/*.go", "**/addrbook/*.go", "**/fencing/*.go", "**/keyfilter/*.go", "**/internal/relay/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "**/internal/shellquote/*.go", "!$test"]
           deny:
             - {pkg: "net", desc: "the core does no I/O"}
             - {pkg: "os", desc: "the core does no I/O"}

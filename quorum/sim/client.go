@@ -15,8 +15,8 @@ import (
 
 // client behaves like an ordinary Kafka client. It finds the leader, appends with a producer id, and
 // retries unacknowledged appends in order. Every fourth client has no producer id and never retries.
-// Sometimes a client reads a key. It first asks the leader for the latest offset, a request that acts
-// as a read barrier, and then reads up to that offset from any member.
+// Sometimes a client reads a key. It first asks the leader for the latest offset, maybe through another member. That
+// request acts as a read barrier. The client then reads up to that offset from any member.
 type client struct {
 	w    *world
 	id   int
@@ -55,6 +55,7 @@ type clientCall struct {
 	operation any           // the *appendOp or *readOp that the request belongs to, if any
 	offset    int64         // for a Fetch: the offset that it reads from
 	sent      time.Duration // for an append: when this attempt was sent
+	relayed   bool          // for ListOffsets: a member that does not lead asks the leader
 	event     func(raft.RequestID) replica.Event
 }
 
@@ -257,9 +258,16 @@ func (c *client) askLatest(op *readOp) {
 	call := clientCall{what: "ListOffsets latest", operation: op, event: func(id raft.RequestID) replica.Event {
 		return replica.ListOffsets{ID: id, LeaderEpoch: -1, Timestamp: replica.Latest}
 	}}
-	c.asked.call(call, func(answer any) {
+	send := c.asked.call
+	if c.w.plan.relays && op.attempts == 0 && c.dice.chance(0.7) {
+		call.relayed = true
+		send = func(call clientCall, then func(answer any)) { c.call(c.dice.IntN(len(c.w.members)), call, then) }
+	}
+	send(call, func(answer any) {
 		r, ok := answer.(replica.ListOffsetsResult)
 		switch {
+		case call.relayed && (!ok || r.Error != raft.NoError):
+			c.retryRead(op, c.askLatest)
 		case !ok:
 			c.asked.redirect(nil)
 			c.retryRead(op, c.askLatest)

@@ -20,6 +20,7 @@ const (
 	ackedByOldLeader // a former leader acknowledged an append
 	barrierAnswered
 	barrierRefused // a leader was deposed while a client's request for the latest offset was waiting
+	endRelayed     // a member got the latest offset from the leader for its clients
 	notAvailable   // a client asked for an offset that is not known to be committed yet
 	appendRepeated // a retried append was recognized as a duplicate, and acknowledged again
 	appendTimedOut // a leader answered an append with REQUEST_TIMED_OUT
@@ -66,7 +67,8 @@ func (k coveragePoint) String() string {
 	return [...]string{
 		"log truncated", "diverging logs", "pre-vote refused", "vote refused", "second vote of an epoch refused", "candidate restarted",
 		"leader restarted", "torn tail cut", "handoff succeeded", "handoff aborted", "handoff refused",
-		"acknowledged by an old leader", "barrier answered", "barrier refused", "offset not available", "retry found its original",
+		"acknowledged by an old leader", "barrier answered", "barrier refused", "latest offset relayed",
+		"offset not available", "retry found its original",
 		"append timed out", "died inside a step", "fsync failed", "stopped gracefully", "segment rolled", "below the disk reserve",
 		"append refused by a full disk",
 		"flush reported after a truncation",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/relay"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -60,6 +61,8 @@ type member struct {
 	allTicks int // timer expiries over all processes that have run on this machine
 	peers    map[raft.NodeID]*caller
 	requests map[raft.RequestID]*exchange
+	relay    relay.Queue[*exchange]
+	toLeader *caller // carries the requests of relay
 	lastID   raft.RequestID
 	jobs     []*replica.Job
 	aborts   []func()      // functions that end the coroutines of its background jobs
@@ -304,6 +307,7 @@ func (m *member) end() {
 	for _, k := range m.peers {
 		k.dead = true
 	}
+	m.relay, m.toLeader = relay.Queue[*exchange]{}, nil
 }
 
 // stopped completes a graceful stop.

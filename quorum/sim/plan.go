@@ -53,6 +53,7 @@ type plan struct {
 	operations   int
 	tracksEpochs bool // clients compare leader epochs, and avoid members that did not respond
 	dialsAll     bool // clients connect to all members at once while they search for the leader
+	relays       bool // clients also ask other members than the leader for the latest offset
 
 	snapshots     snapshotPlan
 	interleaved   bool          // background jobs pause before each disk read, while the replica handles events
@@ -82,7 +83,7 @@ type plan struct {
 // generation is the version of the plan generator. A new choice or fault gets a new generation, and is
 // drawn after all existing ones. That way the regression seeds in testdata, run with their own
 // generation, keep producing the plans with which they failed.
-const generation = 20
+const generation = 21
 
 // draw generates the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -235,6 +236,7 @@ func drawAs(seed uint64, generation int) plan {
 	}
 	// Without the check, members behave like older releases, or like those behind a service mesh.
 	p.checksMachines = generation >= 20 && d.chance(0.8)
+	p.relays = generation >= 21 && d.chance(0.5)
 	return p
 }
 
@@ -253,6 +255,7 @@ func (p plan) String() string {
 	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)
 	fmt.Fprintf(&b, "  addresses go wrong %v, to another quorum too %v, bootstrap servers have names of their own %v\n", p.misnamed, p.neighbours, p.apart)
 	fmt.Fprintf(&b, "  members check for clones %v, and for dead machines %v\n", p.fencing, p.checksMachines)
+	fmt.Fprintf(&b, "  clients ask through any member for the latest offset %v\n", p.relays)
 	if p.consumers > 0 {
 		fmt.Fprintf(&b, "  %d consumers, of the newer protocol %v, silent while they are busy %v\n", p.consumers, p.newer, p.busy)
 	}

@@ -10,6 +10,14 @@ import (
 // coreBugs are patches to the code under test.
 var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, []planted{
 	{
+		name: "a member reuses the response to a request that it sent before the reader asked", within: 100, finds: []string{"Linearizable"},
+		edits: []edit{{
+			"internal/relay/queue.go", "	q.next = append(q.next, r)\n",
+			"	if BUG && len(q.covered) > 0 {\n		q.covered = append(q.covered, r)\n		return\n	}\n	q.next = append(q.next, r)\n",
+		}},
+		arrange: func(p *plan) { p.relays, p.clients, p.think, p.loss = true, 4, 20e6, 0.05 },
+	},
+	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
 		ignored: []string{"EpochStartFirst", "OneChangeAtATime"},
 		edits: []edit{

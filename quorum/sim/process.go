@@ -104,6 +104,7 @@ func (m *member) carryOut(out replica.Output) {
 		}
 		m.answer(a)
 	}
+	m.advanceRelay()
 	for _, s := range out.Sends {
 		m.send(s)
 	}
@@ -263,6 +264,11 @@ func (m *member) serve(x *exchange) {
 		from := m.callerOf(x).From
 		m.step(replica.Core{Event: raft.Inbound{ID: id, Conn: x.conn.id, From: from, Request: p}}, "<- %d: %s", m.w.hostName(x.conn.dialer), about{p})
 	case clientCall:
+		if leads, _ := m.replica.Leads(); p.relayed && !leads {
+			delete(m.requests, id)
+			m.relayEnd(x)
+			return
+		}
 		e := p.event(id)
 		if b := m.w.plant; b != nil && b.clientAnswer != nil {
 			if result := b.clientAnswer(m, e); result != nil {
@@ -271,7 +277,7 @@ func (m *member) serve(x *exchange) {
 				defer x.reply(result)
 			}
 		}
-		m.step(e, "<- c%d: %s", x.conn.dialer-len(m.w.members), p.what)
+		m.step(e, "<- %s: %s", m.w.callerName(x), p.what)
 		x.waited = !x.done
 	}
 }
@@ -286,7 +292,7 @@ func (m *member) answer(a replica.Answer) {
 	delete(m.requests, a.ID)
 	m.w.oracle.checkResponse(m, x, a.Result)
 	if call, ok := x.payload.(clientCall); ok {
-		m.w.trace.member(m, "-> c%d: %s for %s", x.conn.dialer-len(m.w.members), about{a.Result}, call.what)
+		m.w.trace.member(m, "-> %s: %s for %s", m.w.callerName(x), about{a.Result}, call.what)
 	}
 	x.reply(a.Result)
 }
