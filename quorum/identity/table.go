@@ -87,6 +87,7 @@ var table = [...]map[int16][callerCount]Verdict{
 		wire.DescribeQuorum:   {Allow, Allow, Allow, Deny, Deny, Deny, Allow, Deny},
 		wire.Fetch:            {Self, Self, Close, Close, Close, Close, NonVoter, Self},
 		wire.FetchSnapshot:    {Self, Self, Close, Close, Close, Close, NonVoter, Self},
+		wire.ListOffsets:      {Allow, Allow, Close, Close, Close, Close, Close, Close}, // only for the end of the log
 		wire.Vote:             {Self, Close, Close, Close, Close, Close, Close, Close},
 		wire.BeginQuorumEpoch: {Self, Close, Close, Close, Close, Close, Close, Close},
 		wire.EndQuorumEpoch:   {Self, Close, Close, Close, Close, Close, Close, Close},

@@ -279,6 +279,10 @@ func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 	}
 	event := replica.ListOffsets{ID: r.id, LeaderEpoch: q.LeaderEpoch, Timestamp: timestamp}
 	return s.host.Post(func(l *Loop) {
+		if q.Relayed && timestamp == wire.TimestampLatest && s.relays() && !l.leads {
+			l.relayEnd(r)
+			return
+		}
 		ask(l, r, event, func(done replica.ListOffsetsResult) {
 			if done.Search != nil {
 				s.reads.Search(s.forReads(r), done.Search)

@@ -18,6 +18,8 @@ func (s *server) handlePeer(r *request) error {
 		return nil
 	case *wire.UpdateFeaturesRequest:
 		return s.updateFeatures(r, body)
+	case *wire.ListOffsetsRequest:
+		return s.tellEnd(r, body)
 	case raft.FetchRequest:
 		return s.host.Post(func(l *Loop) { l.peerFetch(r, body) })
 	case raft.FetchSnapshotRequest:

@@ -37,6 +37,9 @@ type Host interface {
 	// with the response frame (without its length prefix) or an error. It is an error if a different
 	// member is listening at the address.
 	Call(to raft.Peer, frame []byte, done func(response []byte, err error))
+	// AskForEnd asks the leader of an epoch for the end of the log, on a connection that it keeps. It calls done on any
+	// goroutine, also after cancel.
+	AskForEnd(to raft.Destination, epoch raft.Epoch, done func(*wire.ListOffsetsResponse, error)) (cancel func())
 }
 
 // Inbound sends the response to a request. Exactly one of its methods must be called, once, from any

@@ -33,6 +33,7 @@ type Loop struct {
 	guard   *fencing.Guard
 	trace   admin.Trace
 	pool    readerPool
+	relay   relayState
 	// lastView is what Publish stored last. Code on the loop uses it, because server.view reports a loop that was stuck
 	// until the next Publish.
 	lastView *view
@@ -122,6 +123,9 @@ func (l *Loop) End() {
 		w.drop()
 	}
 	clear(l.waiting)
+	for _, r := range l.relay.Clear() {
+		r.drop()
+	}
 	for job := range l.jobs {
 		job.Cancel()
 	}
@@ -194,6 +198,7 @@ func (l *Loop) apply(out replica.Output) {
 		delete(l.waiting, a.ID)
 		w.reply(a.Result)
 	}
+	l.advanceRelay()
 	l.reads.StartReads()
 	for _, send := range out.Sends {
 		var tag *wire.FetchTag
@@ -306,6 +311,7 @@ func (l *Loop) Replied(r transport.Reply) {
 	l.step(replica.Fetched{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: fetch, Records: r.Records})
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {
 		l.leaderContact, l.lastLeaderSeen = l.now(), l.now()
+		l.relay.leaderAt = r.To
 		if fetch.HighWatermark >= 0 && l.dir.Log.End() >= fetch.HighWatermark {
 			l.caughtUp, l.currentAt = true, l.now()
 		}

@@ -41,9 +41,10 @@ func newProcess(o Options) *process {
 // process is the Host that uses real goroutines, sockets and time.
 type process struct {
 	*server
-	peers   *transport.Peers
-	inbox   chan func(*Loop)
-	flushes chan *replica.Flush
+	peers    *transport.Peers
+	toLeader transport.LeaderConn
+	inbox    chan func(*Loop)
+	flushes  chan *replica.Flush
 	// flushed carries the result of a flush to the loop. It bypasses the inbox, because the next appends
 	// wait for that result.
 	flushed chan func(*Loop)
@@ -181,6 +182,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		OnSilent:       func(to raft.Destination) { _ = p.Post(func(l *Loop) { l.Silent(to) }) },
 		OnDial:         func(to raft.Destination, err error) { _ = p.Post(func(l *Loop) { l.Dialed(to, err) }) },
 	}
+	p.toLeader.Peers = p.peers
 	l.Publish()
 	// Start two flush goroutines, so that one can run the next flush while the other still reports the
 	// previous one and sends the responses that waited for it.
@@ -218,6 +220,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	p.rejectPosted(l, closed)
 	p.peers.Close()
 	p.workers.Wait()
+	p.toLeader.Close()
 	if !graceful {
 		l.Abandon()
 		return err
@@ -260,6 +263,23 @@ func (p *process) Call(to raft.Peer, frame []byte, done func([]byte, error)) {
 		defer context.AfterFunc(p.ended, cancel)()
 		done(transport.RoundTrip(ctx, p.dialMember(to.Key.ID), p.codecs.client, to, func(wire.Versions) ([]byte, error) { return frame, nil }))
 	})
+}
+
+// AskForEnd implements Host.
+func (p *process) AskForEnd(to raft.Destination, epoch raft.Epoch, done func(*wire.ListOffsetsResponse, error)) func() {
+	ctx, cancel := context.WithTimeout(p.ended, wire.RelayTimeout)
+	p.workers.Go(func() {
+		defer cancel()
+		frame, err := p.toLeader.RoundTrip(ctx, to, epoch, func(leader wire.Versions) ([]byte, error) {
+			return p.codecs.controller.EncodeEndRequest(leader, epoch)
+		})
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(wire.DecodeEndResponse(frame))
+	})
+	return cancel
 }
 
 // dialMember connects to a member, using TLS if it is enabled between members.

@@ -22,6 +22,9 @@ const (
 	// readerDrainTime is how long a stopping member keeps running before it sends its readers to the
 	// leader. In that time the leader takes it out of the pool, and so does not send them back.
 	readerDrainTime = time.Second
+	// largeLoad is the size of the data from which a new Table goes to the best member before its load, and not after it. A member
+	// has no index of keys, so this is the size for all prefixes together. Less is cheaper to send than to wait for a handshake.
+	largeLoad = 256 << 10
 )
 
 // readerCapacity is how many of a client listener's connections may be readers. A reader's connection is never idle and
@@ -45,7 +48,14 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	}
 	if table := f.Filter; table != nil {
 		fetch.OfTable, fetch.Awaited = true, table.Eager
+		fetch.Unplaced, fetch.LargeLoad = table.Unplaced, v.DataBytes > largeLoad
 		fetch.Stays, fetch.Standby, fetch.HasStandby = table.Stay, table.Standby, table.HasStandby
+	}
+	// For a few seconds after an election, only the leader has a pool.
+	onlyLeaderCanPlace := fetch.Unplaced && fetch.LargeLoad && v.Role == raft.Follower && !s.readers.HasPool()
+	if onlyLeaderCanPlace && reaches(v.Leader) {
+		s.metrics.ReaderRedirects.Add(1)
+		return redirectTo(v.Leader, v)
 	}
 	d := s.readers.Route(s.now(), fetch)
 	r.conn.SetExpendable(d.Action == readers.Refuse)

@@ -105,7 +105,9 @@ func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
 		for _, p := range t.Partitions {
 			ours := r.Body == nil && c.named(t.Topic, p.Partition)
 			if ours {
-				r.Body = &ListOffsetsRequest{LeaderEpoch: raft.Epoch(p.CurrentLeaderEpoch), Timestamp: p.Timestamp, Stale: isStale(&req.UnknownTags)}
+				r.Body = &ListOffsetsRequest{
+					LeaderEpoch: raft.Epoch(p.CurrentLeaderEpoch), Timestamp: p.Timestamp, Stale: isStale(&req.UnknownTags), Relayed: isRelayed(req),
+				}
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
@@ -185,6 +187,9 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.ClusterID, resp.ControllerID = &c.ClusterID, int32(m.Controller)
 	resp.AuthorizedOperations = onCluster.authorized(r.Sender, r.clusterOperations && m.Error != TopicAuthorization)
+	if m.Relays && c.Self != nil {
+		setRelay(resp, c.Self.Key.ID)
+	}
 	if m.Standby {
 		setTag(&resp.UnknownTags, nil)
 	}

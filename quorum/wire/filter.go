@@ -30,6 +30,9 @@ type Filter struct {
 	// Stay asks for no redirect unless the member must shed the reader. The reader is still connecting to the target of the
 	// last one, or has failed to.
 	Stay bool
+	// Unplaced is set in the first Fetch at a member that the client has chosen by itself. The member then places the reader,
+	// as the leader would.
+	Unplaced bool
 	// Standby is the member to which the reader has a standby connection, if HasStandby is set.
 	Standby    raft.NodeID
 	HasStandby bool
@@ -40,11 +43,13 @@ const (
 	flagNoRedirect = 1 << 1
 	flagStay       = 1 << 2
 	flagStandby    = 1 << 3
+	flagUnplaced   = 1 << 4
 )
 
 // SetFilter adds a Filter to a Fetch of version 12 or later.
 func SetFilter(req *kmsg.FetchRequest, f Filter) {
-	flags := flag(f.Eager)*flagEager | flag(f.NoRedirect)*flagNoRedirect | flag(f.Stay)*flagStay | flag(f.HasStandby)*flagStandby
+	flags := flag(f.Eager)*flagEager | flag(f.NoRedirect)*flagNoRedirect | flag(f.Stay)*flagStay | flag(f.HasStandby)*flagStandby |
+		flag(f.Unplaced)*flagUnplaced
 	value := appendCompact([]byte{flags}, f.Prefix)
 	if f.HasStandby {
 		value = binary.BigEndian.AppendUint32(value, uint32(f.Standby))
@@ -59,7 +64,10 @@ func readFilter(tags *kmsg.Tags) *Filter {
 	}
 	r := reader{src: value[1:]}
 	has := func(flag byte) bool { return value[0]&flag != 0 }
-	f := &Filter{Prefix: string(r.compact()), Eager: has(flagEager), NoRedirect: has(flagNoRedirect), Stay: has(flagStay), HasStandby: has(flagStandby)}
+	f := &Filter{
+		Prefix: string(r.compact()), Eager: has(flagEager), NoRedirect: has(flagNoRedirect), Stay: has(flagStay),
+		HasStandby: has(flagStandby), Unplaced: has(flagUnplaced),
+	}
 	if f.HasStandby {
 		f.Standby = raft.NodeID(r.int32())
 	}

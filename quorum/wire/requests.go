@@ -58,6 +58,7 @@ func init() {
 	// Fetch starts at version 13, because older versions carry the topic name and only the topic ID can be checked.
 	offers[Peers] = []offer{
 		{Fetch, Range{13, 18}, 0, whole((*Codec).decodePeer)},
+		{ListOffsets, Range{relayVersion, relayVersion}, 0, parsed((*Codec).decodeListOffsets)},
 		{ApiVersions, Range{0, 5}, 0, whole((*Codec).decodeApiVersions)},
 		{Vote, Range{0, 2}, 0, whole((*Codec).decodePeer)},
 		{BeginQuorumEpoch, Range{0, 1}, 0, whole((*Codec).decodePeer)},

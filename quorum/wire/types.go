@@ -258,6 +258,7 @@ type (
 		LeaderEpoch raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Timestamp   int64      // Unix milliseconds, or a special value such as TimestampLatest
 		Stale       bool       // asks for the end of this member's own copy, for a stale read
+		Relayed     bool       // a member that does not lead may ask the leader
 	}
 	// ListOffsetsResponse is the result for the quorum's partition.
 	ListOffsetsResponse struct {
@@ -282,6 +283,7 @@ type (
 		Replicas   []raft.NodeID
 		InSync     []raft.NodeID
 		Standby    bool // the member keeps the connection as a standby
+		Relays     bool // the member relays requests for the end of the log
 	}
 
 	// InitProducerIDRequest asks for a producer id for an idempotent producer.

@@ -72,6 +72,9 @@ type Fetch struct {
 	Reaches  func(raft.NodeID) bool // whether the client has an address for a member
 	// OfTable is set if the client is a Table, and Awaited if a caller waits for its position, as during a load.
 	OfTable, Awaited bool
+	// Unplaced is set if a Table begins at this member, which no other member has chosen for it. LargeLoad is set if its load
+	// may be large.
+	Unplaced, LargeLoad bool
 	// Stays is set while a Table connects to the target of its last redirect, or after that has failed. It is then moved only
 	// if it must leave.
 	Stays bool
@@ -182,7 +185,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	}
 	leads, arrived := b.self == b.pool.leader, !r.served && !r.refreshed
 	r.nextCheck = now.Add(checkEvery)
-	if arrived && !leads && !mustLeave {
+	if arrived && !leads && !mustLeave && !f.Unplaced {
 		return raft.None // another member has just sent the reader here, so keep it
 	}
 	best, ok := b.best(now, r, f)
@@ -193,6 +196,12 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	switch {
 	case mustLeave, leads && best.rank < ownRank:
 		return best.id
+	case f.Unplaced:
+		// A small load is done here, and a later check moves the Table, except to a leader at which it does not belong.
+		wouldStay := best.id == b.pool.leader && !b.belongsAtLeader(here, f)
+		if best.rank < ownRank && (f.LargeLoad || wouldStay) {
+			return best.id
+		}
 	case best.rank == ownRank && here.Voter && b.usesAllVoters(f) && (arrived || f.Awaited):
 		return raft.None // an equal voter is not worth a delay, and a command such as get exits before the next check
 	case best.id == b.pool.leader && !b.belongsAtLeader(here, f):

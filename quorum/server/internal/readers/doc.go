@@ -6,6 +6,7 @@
 // a preferred read replica (KIP-392) in a Fetch response:
 //
 //   - Consumers start at the leader, which sends each to the least loaded member of the best rank (see rank).
+//   - A Table may start at any member. That sends it to a member of a better rank: before a large load, or after a small one.
 //   - A member with more than its share moves readers to one with less, which fills new observers. Without observers,
 //     it spreads Tables over all voters, after their first load.
 //   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away: a Table to the

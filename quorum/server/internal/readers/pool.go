@@ -58,6 +58,13 @@ func (p *pool) addSent(now raft.Instant, id raft.NodeID) {
 	e.sent++
 }
 
+// HasPool reports whether the balancer knows the members of the current epoch.
+func (b *Balancer) HasPool() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.pool.members) > 0
+}
+
 // SetPool replaces the pool. Call it with no members when the epoch changes, so that no reader is
 // moved because of an outdated pool.
 func (b *Balancer) SetPool(now raft.Instant, leader raft.NodeID, members []Member) {
