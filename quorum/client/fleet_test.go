@@ -209,8 +209,10 @@ func TestClosingATableCostsTheOthersNoConnection(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
 		link := &dialCounter{q: q}
 		tables := openTables(t, q, link.dial, 2)
-		write(t, tables[0], "k=1")
-		time.Sleep(100 * time.Millisecond)
+		for range 2 { // the table's reader may take over the connection of its first write
+			write(t, tables[0], "k=1")
+			time.Sleep(100 * time.Millisecond)
+		}
 		link.take()
 		tables[1].Close()
 		write(t, tables[0], "k=2")

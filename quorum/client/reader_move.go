@@ -29,7 +29,10 @@ func (r *reader) redirect(ctx context.Context, node int32) error {
 	// A load is better done at one member. A reader that is redirected although it has asked to stay must leave.
 	following := r.ofTable && r.served && !r.isBehind()
 	readsOn := following && r.settled && r.conn.versions.Standbys && !r.stays()
-	if !readsOn {
+	// A new Table can still load where it is if the next member is too slow, which spares the leader.
+	waitsHere := r.unplaced
+	r.unplaced = false
+	if !readsOn && !waitsHere {
 		r.unsettle()
 	}
 	switch {
@@ -37,6 +40,8 @@ func (r *reader) redirect(ctx context.Context, node int32) error {
 		return fmt.Errorf("the address of node %d is not known", node)
 	case readsOn:
 		r.startMove(next, 0)
+	case waitsHere:
+		r.startMove(next, session.client.timeout())
 	case r.move != nil && !session.hasStandbyAt(next):
 		r.move.pauseUntil = time.Now().Add(session.client.timeout()) // another target would need a second handshake
 	case next == t.leader:

@@ -9,9 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// A reader starts at the leader, and follows redirects (reader_move.go). It settles at any other member, and a Table's reader also
-// at the leader. A settled reader stays at its member through elections. When that member fails or lags, it goes to the member
-// of the session's standby connection, or else back to the leader.
+// A reader starts at the leader, or a Table's reader at the member that it has reached first (relay.go), and follows redirects
+// (reader_move.go). It settles at any member but the leader, and a Table's reader also there. A settled reader stays at its member
+// through elections. When that member fails or lags, it goes to the member of the session's standby connection, or else to the leader.
 
 // stayFor is how long a reader accepts no redirect after a write or a failure. It stays for at least half of that time. The rest
 // is random, so that a fleet does not move all at once.
@@ -20,6 +20,7 @@ const stayFor = 30 * time.Second
 // route is where a reader fetches.
 type route struct {
 	settled    bool      // the reader fetches on its connection, whoever leads
+	unplaced   bool      // the reader has settled at a member of its own choice, which has not responded to a Fetch yet
 	move       *move     // nil unless a connection to the next member is on its way
 	stayUntil  time.Time // a redirect might lead to a member that has just failed
 	served     bool      // some member has served a Fetch
@@ -48,7 +49,7 @@ func (r *reader) prefersLeader() bool {
 // stays reports whether the reader asks its member not to redirect it.
 func (r *reader) stays() bool { return r.move != nil || time.Now().Before(r.stayUntil) }
 
-func (r *reader) unsettle() { r.settled, r.election = false, election{} }
+func (r *reader) unsettle() { r.settled, r.unplaced, r.election = false, false, election{} }
 
 // attempt fetches once, and follows redirects.
 func (r *reader) attempt(ctx context.Context) (fetched, error) {
@@ -74,7 +75,7 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 		}
 		return r.attempt(ctx)
 	}
-	r.redirects, r.served = 0, true
+	r.redirects, r.served, r.unplaced = 0, true, false
 	f, err := r.parse(p)
 	// A member that has more records than it sent is busy with other scans, and does not lag.
 	lags := r.position.offset == f.from && f.end <= f.from && r.isBehind()

@@ -135,7 +135,10 @@ func TestRecordsFromAnObserverDoNotKeepAStuckCallAlive(t *testing.T) {
 	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
 		writer, laptop := openTable(t, q, q.Net.Dial, ""), q.Net.AddHost("laptop")
 		time.Sleep(5 * time.Second) // until the leader redirects readers
-		c := &client.Client{Dial: q.Net.DialFrom(laptop), Bootstrap: q.Addresses(config.Client)}
+		c := &client.Client{Bootstrap: q.Addresses(config.Client), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := q.Net.DialFrom(laptop)(ctx, network, address)
+			return withoutRelays{conn}, err // so that Sync needs the leader
+		}}
 		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{IdleTimeout: 2 * time.Second})
 		if err != nil {
 			t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // session is what the Tables of one Client share: the topology, the connections that are not in use, and one search for the
@@ -22,6 +24,7 @@ import (
 //	opening.go   new connections, and their budget
 //	lookup.go    the search for the leader
 //	failover.go  requests that get no response
+//	relay.go     the member that asks the leader for the end of the log
 //	spares.go    a writer's connections to the other voters
 //	standby.go   the connection to the member where the Tables would read next
 //	trouble.go   the errors that explain a timeout
@@ -45,6 +48,7 @@ type session struct {
 	// confirmedAt is when a member last named the known leader, and lastLeader is that leader, even after forget.
 	confirmedAt time.Time
 	lastLeader  string
+	informant   string // the address that has last named a leader
 	// doubtedSince is when the session lost its leader or met another cluster. It is zero while the known cluster works.
 	doubtedSince time.Time
 	search       search
@@ -62,6 +66,9 @@ type topology struct {
 	members map[int32]string  // addresses by node id
 	racks   map[string]string // by address
 	voters  []string
+
+	relays    bool   // the member that has responded relays requests for the end of the log
+	responder string // its own address; empty: not known
 }
 
 func topologyOf(resp *kmsg.MetadataResponse) topology {
@@ -74,6 +81,9 @@ func topologyOf(resp *kmsg.MetadataResponse) topology {
 		if b.Rack != nil {
 			t.racks[t.members[b.NodeID]] = *b.Rack
 		}
+	}
+	if id, relays := wire.RelayOf(resp); relays {
+		t.relays, t.responder = true, t.members[int32(id)]
 	}
 	for _, topic := range resp.Topics {
 		if topic.Topic != nil {
@@ -183,6 +193,10 @@ func (s *session) learn(address string, resp *kmsg.MetadataResponse) error {
 	}
 	if t.provesLeader(address) {
 		s.doubtedSince = time.Time{}
+	}
+	s.member(address).relays = t.relays
+	if t.leader != "" {
+		s.informant = address
 	}
 	s.trouble.recordMetadata(address, resp, t.leader, s.known.leader)
 	s.adopt(t)

@@ -39,7 +39,7 @@ type sidecarConn struct {
 	member *memquorum.Member
 }
 
-// startSidecar opens a table, to which the old members seem to be of 0.6.0.
+// startSidecar opens a table that begins at the leader, and to which the old members seem to be of 0.6.0.
 func startSidecar(t *testing.T, q *memquorum.Quorum, rack string, old ...*memquorum.Member) *sidecar {
 	t.Helper()
 	s := &sidecar{dialCounter: dialCounter{q: q}}
@@ -66,8 +66,9 @@ func startSidecar(t *testing.T, q *memquorum.Quorum, rack string, old ...*memquo
 		s.open = append(s.open, tracked)
 		return tracked, nil
 	}}
+	leaderFirst := append([]string{q.Leader().Address(config.Client)}, q.Addresses(config.Client)[:len(q.Voters)]...)
 	var err error
-	if s.Table, err = c.OpenTable(t.Context(), q.Addresses(config.Client)[:len(q.Voters)], client.TableOptions{Prefix: "k"}); err != nil {
+	if s.Table, err = c.OpenTable(t.Context(), leaderFirst, client.TableOptions{Prefix: "k"}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Close)

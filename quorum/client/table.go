@@ -217,7 +217,7 @@ type sharedEnd struct {
 	end logOffset
 }
 
-// end returns the end of the log, like requester.end, but lets concurrent callers share one request. A
+// end returns the end of the log, like endForSync, but lets concurrent callers share one request. A
 // caller accepts only the result of a request that was sent after its call began.
 func (t *Table) end(ctx context.Context) (logOffset, error) {
 	before := t.endsIssued.Load()
@@ -230,7 +230,7 @@ func (t *Table) end(ctx context.Context) (logOffset, error) {
 	}
 	if last.n <= before {
 		n := t.endsIssued.Add(1)
-		end, err := t.requester.end(ctx)
+		end, err := t.endForSync(ctx)
 		if err != nil {
 			return logOffset{}, err
 		}

@@ -42,7 +42,7 @@ const (
 
 // loader is the goroutine that applies the log to a Table. It is in one of three modes:
 //
-//	idle       working is nil. The next step asks the leader for the end of the log, and starts a load from offset 0.
+//	idle       working is nil. The next step asks for the leader's end of the log, and starts a load from offset 0.
 //	loading    working is filled from offset 0, while the table keeps its old state. No events are collected.
 //	following  working is the published entries plus events.
 //
@@ -125,6 +125,7 @@ func (l *loader) loadAllowingStale(ctx context.Context) error {
 	}
 	l.startLoad(source.end)
 	l.source = source
+	l.reader.seek(0)
 	l.reader.pin(source)
 	for err == nil && l.working != nil && !l.published() {
 		err = l.step(ctx)
@@ -144,7 +145,6 @@ func (l *loader) startLoad(end int64) {
 	l.budget.reset(end)
 	l.epoch, l.disturbed = -1, false
 	l.publishAt, l.currentAt = end, time.Now()
-	l.reader.seek(0)
 	l.reader.wanted.Store(end)
 }
 
@@ -152,7 +152,7 @@ func (l *loader) startLoad(end int64) {
 // publishAt.
 func (l *loader) step(ctx context.Context) error {
 	if l.working == nil {
-		end, err := l.requester.end(ctx)
+		end, err := l.reader.seekStart(ctx)
 		if err != nil {
 			return err
 		}
