@@ -10,6 +10,23 @@
 //
 // Every call ends with its context. The outcome of an interrupted append is unknown: it may still be committed.
 //
+// # Reading the source
+//
+// Each layer uses the ones before it.
+//
+//  1. One connection: client.go has the settings and single requests, and security.go has TLS and the login.
+//  2. All connections of a Client: session.go, whose comment lists its files, finds the leader and pools connections.
+//  3. Retries: requester.go repeats a request at the leader, and monitor.go detects a lack of progress.
+//  4. Reading: reader.go fetches, reader_route.go and reader_move.go choose the member, and history.go detects another log.
+//  5. Writing: writer.go sends one batch with its retries.
+//  6. Table: table.go has the API, table_load.go applies the log, table_write.go has transactions, and table_watch.go has events.
+//  7. Log: log.go appends through franz-go, and log_read.go reads.
+//
+// The administration in describe.go, voters.go, http.go and agree.go needs only the first layer.
+//
+// # Compatibility
+//
 // Others may rely on this package: what it exports keeps working in later releases, and with older and newer quorums. The same
-// holds for quorum/status, quorum/raft, api/v1alpha1 and controllers/quorumtest, and for no other package of this module.
+// holds for quorum/status, quorum/raft, api/v1alpha1, config/crd and controllers/quorumtest, and for no other package of this
+// module.
 package client
