@@ -260,7 +260,7 @@ bin/bench-fleet-0.5.0: $(wildcard hack/bench/fleet/*.go)
 	go build -C dist/fleet-0.5.0 -buildvcs=false -o ../../$@ ./fleet
 	rm -rf dist/fleet-0.5.0
 
-READER_SCENARIOS = fanout,shared,restart
+READER_SCENARIOS = fanout,shared,start,restart
 .PHONY: bench-readers
 bench-readers: SYSTEMS = etcd,nats,ours
 bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during restarts, with etcd and NATS; SYSTEMS=ours skips those

@@ -65,7 +65,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
 	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the family restart; with the suffix -0.5.0, those of that release")
-	flag.IntVar(&o.readersMax, "readers-max", 0, "at most so many readers in the family restart; 0: no limit")
+	flag.IntVar(&o.readersMax, "readers-max", 0, "at most so many readers in the families start and restart; 0: no limit")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
 	flag.StringVar(&o.congestion, "congestion", "", "TCP congestion control of the voters in the family link, such as cubic (default: the machine's)")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")

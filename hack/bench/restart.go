@@ -50,6 +50,7 @@ type restart struct {
 	millicores int    // the voters' CPU limit; 0: none
 	observers  int    // only for ours
 	properties []string
+	service    bool // the readers reach all members through one address
 }
 
 func restartScenarios() []scenario {
@@ -92,9 +93,10 @@ func restartScenarios() []scenario {
 	}
 }
 
-// measure starts the fleet, does a rolling update, and then kills the leader.
-func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
+// begin forms the cluster, starts the fleet, and waits until that has stopped dialing.
+func (r restart) begin(ctx context.Context, c *cluster, f *fleet) (figures, error) {
 	r.readers = min(r.readers, cmp.Or(c.options.readersMax, r.readers))
+	f.size = r.readers
 	if _, ours := c.system.(quorum); ours {
 		c.environment = []string{fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimitMiB*8/10)} // as a member sets it under that limit
 	} else {
@@ -107,8 +109,6 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &fleet{size: r.readers, verbose: c.options.verbose}
-	defer f.stop()
 	if err := f.start(ctx, c, r); err != nil {
 		return nil, err
 	}
@@ -119,11 +119,22 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 	if err := f.awaitQuiet(ctx); err != nil {
 		return nil, err
 	}
+	_, started, err := c.leader(ctx)
+	return figures{fleetSize: float64(r.readers), firstCurrent: milliseconds(first), firstElection: float64(started.Epoch - formed.Epoch)}, err
+}
+
+// measure starts the fleet, does a rolling update, and then kills the leader.
+func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
+	f := &fleet{verbose: c.options.verbose}
+	defer f.stop()
+	result, err := r.begin(ctx, c, f)
+	if err != nil {
+		return nil, err
+	}
 	leader, before, err := c.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	result := figures{fleetSize: float64(r.readers), firstCurrent: milliseconds(first), firstElection: float64(before.Epoch - formed.Epoch)}
 	f.takeCosts() // those of the start
 	for _, m := range slices.Concat(c.members[voters:], []*member{c.after(leader, 1), c.after(leader, 2), leader}) {
 		if err := f.update(ctx, c, m, m == leader); err != nil {
@@ -166,10 +177,11 @@ func (r restart) form(ctx context.Context, c *cluster) error {
 			}
 		}
 	}
-	if err := c.addObservers(ctx, leader, r.observers); err != nil || r.observers == 0 {
+	if err := c.addObservers(ctx, leader, r.observers); err != nil {
 		return err
 	}
-	pause(ctx, 4*time.Second) // until the leader has put them into the pool
+	const poolDelay = 5 * time.Second // until a new leader has told all members which of them serve readers
+	pause(ctx, poolDelay)
 	return nil
 }
 
@@ -191,6 +203,8 @@ type fleetReport struct {
 	Dials   int64
 	Pause   time.Duration
 	Stale   time.Duration
+
+	Direct, Spread map[string]int
 }
 
 func (f *fleet) start(ctx context.Context, c *cluster, r restart) (err error) {
@@ -204,7 +218,11 @@ func (f *fleet) start(ctx context.Context, c *cluster, r restart) (err error) {
 	if r.released {
 		program += "-0.5.0"
 	}
-	f.readers, err = startFleetProcess(ctx, c, program, r.library, r.readers)
+	var flags []string
+	if r.service {
+		flags = append(flags, serviceFlag(c))
+	}
+	f.readers, err = startFleetProcess(ctx, c, program, r.library, r.readers, flags...)
 	return err
 }
 
@@ -350,9 +368,10 @@ type fleetProcess struct {
 	out *json.Decoder
 }
 
-func startFleetProcess(ctx context.Context, c *cluster, program, library string, readers int) (*fleetProcess, error) {
+func startFleetProcess(ctx context.Context, c *cluster, program, library string, readers int, flags ...string) (*fleetProcess, error) {
 	cmd := exec.CommandContext(ctx, program, "-library", library, "-readers", strconv.Itoa(readers),
 		"-bootstrap", strings.Join(c.clientAddresses(c.members[0]), ","), "-properties", adminProperties(c))
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {

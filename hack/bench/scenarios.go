@@ -155,6 +155,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 	choose("fanout", fanoutScenarios())
 	choose("shared", sharedScenarios())
 	choose("scans", scanScenarios())
+	choose("start", startScenarios())
 	choose("restart", restartScenarios())
 	choose("compressed", compressedScenarios())
 	choose("growth", growthScenarios())
@@ -167,7 +168,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 func scenarioNames() string {
 	var names []string
 	all := slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), sharedScenarios(), scanScenarios(), restartScenarios(),
-		compressedScenarios(), growthScenarios())
+		startScenarios(), compressedScenarios(), growthScenarios())
 	for _, s := range all {
 		names = append(names, s.name)
 	}

@@ -1,4 +1,4 @@
-// Fleet runs the readers or the writer of the benchmark's family restart, in a process of their own. It uses only released
+// Fleet runs the readers or the writer of the benchmark's families start and restart, in a process of their own. It uses only released
 // interfaces, so it can be built with the client of an earlier release.
 //
 // A mark is the time at which a write was due, in microseconds since 1970. The writer writes one each second as a key, and a
@@ -31,6 +31,8 @@ type report struct {
 	Dials   int64         // of all readers so far
 	Pause   time.Duration // the writer's longest since the previous report
 	Stale   time.Duration // the longest time from a mark until a reader had it, of those that arrived since the previous report
+
+	Direct, Spread map[string]int // the dials by member: to its own address, and through -service
 }
 
 // library is a client library.
@@ -58,6 +60,7 @@ func run(ctx context.Context) error {
 	properties := flag.String("properties", "", "the `FILE` with the TLS settings")
 	bootstrap := flag.String("bootstrap", "", "the voters' client addresses, separated by commas")
 	readers := flag.Int("readers", 0, "how many readers to run; 0 runs the writer")
+	service := flag.String("service", "", "client addresses, separated by commas, that the readers reach through one bootstrap address")
 	flag.Parse()
 	l, known := libraries[*name]
 	if !known {
@@ -68,10 +71,13 @@ func run(ctx context.Context) error {
 		return err
 	}
 	c.Bootstrap = strings.Split(*bootstrap, ",")
+	if *service != "" {
+		c.Bootstrap = []string{serviceAddress}
+	}
 	c.GetSecurity = nil // all readers share this process's CPUs, so do not parse the files for each connection
 	var reportOn func(mark int64) report
 	if *readers > 0 {
-		reportOn = startReaders(ctx, l, c, *readers)
+		reportOn = startReaders(ctx, l, c, newRouter(strings.Split(*service, ",")), *readers)
 	} else if reportOn, err = startWriter(ctx, l, c); err != nil {
 		return err
 	}
@@ -88,7 +94,7 @@ func run(ctx context.Context) error {
 }
 
 // startReaders starts all readers at once. Each has its own Client and source address, as a sidecar has.
-func startReaders(ctx context.Context, l library, shared *client.Client, n int) func(mark int64) report {
+func startReaders(ctx context.Context, l library, shared *client.Client, routes *router, n int) func(mark int64) report {
 	var dials atomic.Int64
 	var stale longest
 	marks := make([]atomic.Int64, n)
@@ -97,7 +103,7 @@ func startReaders(ctx context.Context, l library, shared *client.Client, n int) 
 		c := &client.Client{Bootstrap: shared.Bootstrap, Security: shared.Security}
 		c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			dials.Add(1)
-			return dialer.DialContext(ctx, network, address)
+			return dialer.DialContext(ctx, network, routes.route(address))
 		}
 		got := func(key string) {
 			if mark, err := strconv.ParseInt(strings.TrimPrefix(key, markPrefix), 10, 64); err == nil && mark > marks[i].Load() {
@@ -113,6 +119,7 @@ func startReaders(ctx context.Context, l library, shared *client.Client, n int) 
 	}
 	return func(mark int64) report {
 		r := report{Dials: dials.Load(), Stale: stale.take()}
+		r.Direct, r.Spread = routes.counts()
 		for i := range marks {
 			if marks[i].Load() >= mark {
 				r.Current++
