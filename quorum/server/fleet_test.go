@@ -56,7 +56,7 @@ func TestAFleetCostsNoElection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, c.observers, c.passwords)
 				f.check("all start at once", (*fleet).openTables, fleetCost{dialsEach: 10, pause: some})
-				time.Sleep(5 * time.Second) // until the last tables have their standbys
+				time.Sleep(15 * time.Second) // until the last tables have been placed, and have their standbys
 				f.check(c.name, c.event, c.want)
 			})
 		})
