@@ -1,10 +1,10 @@
 package client_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
@@ -33,27 +33,25 @@ func TestTablesUseAllVoters(t *testing.T) {
 	})
 }
 
-// The voters that hold the election have most of the tables, and little CPU time.
-func TestIdleTablesDoNotDelayAFailover(t *testing.T) {
+// The voters that hold an election have most of the tables, and may have little CPU time.
+func TestElectionWakesNoTableAtAFollower(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
-		spreadSidecars(t, q, 60)
-		writer := openTable(t, q, q.Net.Dial, "other")
-		for range 3 { // a steady writer has connections to the followers
-			write(t, writer, "other=1")
-			time.Sleep(time.Second)
+		fleet, _ := spreadSidecars(t, q, 6)
+		writer, leader := openTable(t, q, q.Net.Dial, ""), q.Leader()
+		write(t, writer, "k=1") // all tables begin a new wait
+		time.Sleep(100 * time.Millisecond)
+		fleet = slices.DeleteFunc(fleet, func(s *sidecar) bool { return s.readsAt() == leader })
+		killed := time.Now()
+		leader.Kill()
+		write(t, writer, "other=1")
+		time.Sleep(time.Until(killed.Add(600 * time.Millisecond)))
+		for _, s := range fleet {
+			if contact := s.Status().LastContact; contact.After(killed) {
+				t.Errorf("the table at %s has fetched %s after the kill", s.readsAt().Host, contact.Sub(killed))
+			}
 		}
-		for _, m := range q.Members {
-			q.Net.SetCPU(m.IP, memnet.CPU{Message: 5 * time.Millisecond})
-		}
-		q.Leader().Kill()
-		var longest time.Duration
-		for range 20 {
-			began := time.Now()
-			write(t, writer, "other=2")
-			longest = max(longest, time.Since(began))
-		}
-		if longest > 450*time.Millisecond {
-			t.Errorf("the writes paused for %s", longest)
+		if longest := staleness(t, q, writer, 2*time.Second, fleet...); len(fleet) == 0 || longest > 100*time.Millisecond {
+			t.Errorf("%d tables at followers were %s behind after the election", len(fleet), longest)
 		}
 	})
 }
