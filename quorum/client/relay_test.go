@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +23,7 @@ type service struct {
 	q       *memquorum.Quorum
 	members []*memquorum.Member
 	client  client.Client // the settings of its clients
-	old     bool          // the members seem to be of 0.7.0
+	old     atomic.Bool   // the members seem to be of 0.7.0
 
 	mu       sync.Mutex
 	turn     int
@@ -54,9 +55,6 @@ func (s *service) dial(ctx context.Context, network, address string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	if s.old {
-		c = withoutRelays{c}
-	}
 	return &serviceConn{Conn: c, of: s, member: to}, nil
 }
 
@@ -64,12 +62,17 @@ func (s *service) dial(ctx context.Context, network, address string) (net.Conn, 
 type withoutRelays struct{ net.Conn }
 
 func (c withoutRelays) Read(p []byte) (int, error) {
-	const tagAndLength = "\x83\x20\x04"
 	n, err := c.Conn.Read(p)
-	if i := n - len(tagAndLength) - 4; i >= 0 && bytes.HasPrefix(p[i:], []byte(tagAndLength)) {
-		p[i]++
-	}
+	hideRelay(p[:n])
 	return n, err
+}
+
+// hideRelay changes the number of the tagged field with which a Metadata response ends.
+func hideRelay(response []byte) {
+	const tagAndLength = "\x83\x20\x04"
+	if i := len(response) - len(tagAndLength) - 4; i >= 0 && bytes.HasPrefix(response[i:], []byte(tagAndLength)) {
+		response[i]++
+	}
 }
 
 type serviceConn struct {
@@ -80,6 +83,9 @@ type serviceConn struct {
 
 func (c *serviceConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if c.of.old.Load() {
+		hideRelay(p[:n])
+	}
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()
 	c.of.received[c.member] += n
@@ -160,8 +166,9 @@ func TestFleetOpensOnlyItsShareOfConnectionsAtTheLeader(t *testing.T) {
 				writer := openTable(t, q, q.Net.Dial, "")
 				write(t, writer, "k=0")
 				s := newService(q, q.Members...)
+				before := relayedRequests(q.Leader())
 				tables := s.open(t, readers)
-				if n := relayedRequests(q.Leader()); n == 0 || n > 2*(len(q.Members)-1) {
+				if n := relayedRequests(q.Leader()) - before; n == 0 || n > 2*(len(q.Members)-1) {
 					t.Errorf("the members sent the leader %d requests for the end, want one or two each", n)
 				}
 				time.Sleep(30 * time.Second) // for standbys and moves
@@ -235,38 +242,42 @@ func TestReadersWaitAtTheirMemberForASlowLeader(t *testing.T) {
 	})
 }
 
-func TestSyncAndLoadEndSoonAfterAFailover(t *testing.T) {
-	for name, fault := range map[string]func(*memquorum.Quorum, *memquorum.Member){
-		"handoff": func(_ *memquorum.Quorum, m *memquorum.Member) { m.Stop() },
-		"kill":    func(_ *memquorum.Quorum, m *memquorum.Member) { m.Kill() },
-		"silence": isolate,
+func TestFaultDelaysARelayedReadAboutAsLongAsADirectOne(t *testing.T) {
+	for name, fault := range map[string]func(q *memquorum.Quorum, member *memquorum.Member){
+		"handoff": func(q *memquorum.Quorum, _ *memquorum.Member) { q.Leader().Stop() },
+		"kill":    func(q *memquorum.Quorum, _ *memquorum.Member) { q.Leader().Kill() },
+		"silence": func(q *memquorum.Quorum, _ *memquorum.Member) { isolate(q, q.Leader()) },
+		"cut":     func(q *memquorum.Quorum, m *memquorum.Member) { q.Net.Cut(q.Leader().IP, m.IP, false) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			withQuorum(t, withObserver, func(t *testing.T, q *memquorum.Quorum) {
-				write(t, openTable(t, q, q.Net.Dial, ""), "k=1")
-				s := newService(q, append(followersOf(q), q.Members[3])...)
-				tables, log := s.open(t, 3), openLog(t, q, "")
-				fault(q, q.Leader())
-				began := time.Now()
-				var took [3]time.Duration
-				together(len(took), func(i int) {
-					switch i {
-					case 0: // it asks the leader itself
-						if _, err := log.End(t.Context()); err != nil {
-							t.Error(err)
-						}
-					case 1:
-						syncAll(t, tables, "k=1")
-					case 2:
-						s.open(t, 3)
+		for observers := range 2 {
+			t.Run(fmt.Sprint(name, "/", observers), func(t *testing.T) {
+				withQuorum(t, memquorum.Options{Voters: 3, Observers: observers}, func(t *testing.T, q *memquorum.Quorum) {
+					write(t, openTable(t, q, q.Net.Dial, ""), "k=1")
+					member := append(followersOf(q)[:1], q.Members[3:]...)[observers]
+					relayed, direct := newService(q, member), newService(q, member)
+					tables, others := relayed.open(t, 1), direct.open(t, 1)
+					direct.old.Store(true)
+					time.Sleep(11 * time.Second) // until the table has seen a Metadata response without the offer
+					reads := []func(){
+						func() { syncAll(t, tables, "k=1") }, func() { syncAll(t, others, "k=1") },
+						func() { relayed.open(t, 1) }, func() { direct.open(t, 1) },
 					}
-					took[i] = time.Since(began)
+					fault(q, member)
+					began, took := time.Now(), make([]time.Duration, len(reads))
+					together(len(reads), func(i int) {
+						reads[i]()
+						took[i] = time.Since(began)
+					})
+					tolerance := 500 * time.Millisecond // for the random backoffs
+					if name == "cut" {
+						tolerance = time.Second // the member first has to notice it
+					}
+					if took[0] > took[1]+tolerance || took[2] > took[3]+tolerance {
+						t.Errorf("relayed and direct, Sync took %v and a load %v", took[:2], took[2:])
+					}
 				})
-				if max(took[1], took[2]) > took[0]+400*time.Millisecond {
-					t.Errorf("Sync took %s and a load %s, but a request to the leader %s", took[1], took[2], took[0])
-				}
 			})
-		})
+		}
 	}
 }
 
@@ -276,7 +287,7 @@ func TestTableLoadsAtTheLeaderIfItsMemberCannotRelay(t *testing.T) {
 		prepare    func(*service)
 	}{
 		"clients may reach only the leader": {properties: []string{"client.read.replicas=leader"}, prepare: func(*service) {}},
-		"an older member":                   {prepare: func(s *service) { s.old = true }},
+		"an older member":                   {prepare: func(s *service) { s.old.Store(true) }},
 		"the member is behind": {prepare: func(s *service) {
 			s.q.Net.Cut(s.q.Leader().IP, s.members[0].IP, false)
 			time.Sleep(1100 * time.Millisecond)

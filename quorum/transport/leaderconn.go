@@ -2,7 +2,9 @@ package transport
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -23,10 +25,12 @@ type epochConn struct {
 }
 
 // RoundTrip sends the frame that request returns, and returns the response frame without its length prefix. It connects first if
-// necessary.
+// necessary. It waits for a slow leader until the context ends, but fails early if the leader's machine does not respond.
 func (c *LeaderConn) RoundTrip(
 	ctx context.Context, to raft.Destination, epoch raft.Epoch, request func(wire.Versions) ([]byte, error),
 ) ([]byte, error) {
+	ctx, stop := c.whileMachineResponds(ctx, to)
+	defer stop()
 	kept := c.idle.Swap(nil)
 	if kept != nil && (kept.to != to || kept.epoch != epoch || kept.generation != c.Peers.renewed.Load()) {
 		kept.abandon()
@@ -58,6 +62,32 @@ func (c *LeaderConn) RoundTrip(
 
 // Close closes the connection. No RoundTrip may be running.
 func (c *LeaderConn) Close() { c.keep(nil) }
+
+// machineCheckAfter is the wait for a response before one TCP handshake checks the leader's machine, and also the time for that
+// handshake. Together they end before the voters have replaced a dead machine, of which an observer learns only much later. A
+// wrong result costs no election, so one handshake is enough.
+const machineCheckAfter = 400 * time.Millisecond
+
+// whileMachineResponds returns a context that also ends if the check of the machine fails. Call stop when the response has arrived.
+func (c *LeaderConn) whileMachineResponds(ctx context.Context, to raft.Destination) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var check sync.WaitGroup
+	check.Add(1)
+	timer := time.AfterFunc(machineCheckAfter, func() {
+		defer check.Done()
+		limited, done := context.WithTimeout(context.WithValue(ctx, handshakeOnlyKey{}, true), machineCheckAfter)
+		defer done()
+		if !c.Peers.machineResponds(limited, hostPort(to)) {
+			cancel()
+		}
+	})
+	return ctx, func() {
+		cancel()
+		if !timer.Stop() {
+			check.Wait()
+		}
+	}
+}
 
 // exchange keeps the connection after a response, and otherwise closes it.
 func (c *LeaderConn) exchange(ctx context.Context, k *epochConn, frame []byte) (response []byte, err error) {

@@ -113,7 +113,7 @@ func (c *conn) machineIsSilent(roundTrip time.Duration) bool {
 			return false
 		}
 		dials.Go(func() {
-			if c.machineResponds(ctx) {
+			if c.peer.owner.machineResponds(ctx, c.net.RemoteAddr().String()) { // the IP address needs no DNS
 				cancel()
 			}
 		})
@@ -132,10 +132,10 @@ func (c *conn) machineIsSilent(roundTrip time.Duration) bool {
 	return ctx.Err() == nil && c.overdueBy() >= 0
 }
 
-// machineResponds attempts one TCP handshake with the IP address of the connection, which needs no DNS. A refusal is a response too, and a
+// machineResponds attempts one TCP handshake with an address. A refusal is a response too, and a
 // local error, such as a lack of file descriptors, is no evidence against the peer.
-func (c *conn) machineResponds(ctx context.Context) bool {
-	conn, err := c.peer.owner.Dial(ctx, "tcp", c.net.RemoteAddr().String())
+func (p *Peers) machineResponds(ctx context.Context, address string) bool {
+	conn, err := p.Dial(ctx, "tcp", address)
 	if err == nil {
 		_ = conn.Close()
 		return true
