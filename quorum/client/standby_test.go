@@ -413,7 +413,8 @@ func TestTableAtAFormerLeaderNoticesAnotherHistory(t *testing.T) {
 }
 
 func TestNoStandbyAtMembersThatDoNotAdvertiseIt(t *testing.T) {
-	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+	o := memquorum.Options{Voters: 3, Properties: []string{"client.read.replicas=rack"}} // such members keep all tables at the leader
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
 		followers := slices.DeleteFunc(slices.Clone(q.Members), func(m *memquorum.Member) bool { return m == q.Leader() })
 		allOld, mixed := startSidecar(t, q, "", q.Members...), startSidecar(t, q, "", followers...)
 		allOld.take()

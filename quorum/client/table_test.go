@@ -316,6 +316,7 @@ func TestSyncIsLinearizableThroughAnObserver(t *testing.T) {
 			atObserver.CompareAndSwap(false, address == observer.Address(config.Client))
 			return q.Net.Dial(ctx, network, address)
 		}, "")
+		time.Sleep(5 * time.Second) // a table that has loaded at a follower moves later
 		if !atObserver.Load() {
 			t.Fatal("the table does not read from the observer")
 		}
