@@ -101,8 +101,10 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 			"the last voter on an old revision, was removed. A revert now has to restart one voter before it can hand off",
 			next.Revision, plan.PodName(mq.Name, id))
 	}
-	if next.Rollout.StartedAt != nil && !next.Rollout.StartedAt.Equal(before.StartedAt) {
-		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutStarted, actionRoll, "updating the members to revision %s", next.Revision)
+	rolling := next.Rollout.StartedAt != nil && next.Rollout.CompletedAt == nil
+	redirected := rolling && old.Revision != next.Revision && s.obs.Revision.Invalid == ""
+	if started := next.Rollout.StartedAt != nil && !next.Rollout.StartedAt.Equal(before.StartedAt); started || redirected {
+		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutStarted, actionRoll, "updating the members to revision %s%s", next.Revision, s.revisionChanges())
 	}
 	if next.Rollout.CompletedAt != nil && !next.Rollout.CompletedAt.Equal(before.CompletedAt) {
 		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutCompleted, actionRoll, "%s members run revision %s", next.Summary.Updated, next.Revision)

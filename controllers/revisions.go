@@ -92,6 +92,27 @@ func (r *MetadataQuorumReconciler) deleteRevision(ctx context.Context, mq *v1alp
 	return r.delete(ctx, &appsv1.ControllerRevision{ObjectMeta: name}, a.UID)
 }
 
+// revisionChanges continues a sentence about the wanted revision with what it changes, or returns "". It compares with the
+// stable revision. In a revert to that, it compares with the revision that the members leave.
+func (s *scope) revisionChanges() string {
+	wanted, stable := s.obs.Revision.Name, s.obs.Memory.Update.StableRevision
+	var earlier string
+	for _, p := range s.obs.Pods {
+		leaves := p.Revision != wanted && plan.Outdated(s.obs, p)
+		if leaves && (earlier == "" || p.Revision == stable) {
+			earlier = p.Revision
+		}
+	}
+	from, to := s.stored(earlier), s.stored(wanted)
+	if from == nil || to == nil {
+		return ""
+	}
+	if changes := resources.Changes(from, to); changes != "" {
+		return fmt.Sprintf(". Compared with %s, it changes %s", earlier, changes)
+	}
+	return ""
+}
+
 // applyConfiguration converts an object for server-side apply, with the UID that the live object must
 // have.
 func applyConfiguration(obj client.Object, uid types.UID) (runtime.ApplyConfiguration, error) {

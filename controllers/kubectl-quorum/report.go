@@ -76,7 +76,9 @@ type report struct {
 func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
 	fmt.Fprintln(r.progress, "reading the quorum's objects")
 	r.add("quorum.yaml", func() ([]byte, error) { return yaml.Marshal(visibleQuorum(mq)) })
-	r.add("status.txt", func() ([]byte, error) { return text(func(w io.Writer) error { return showStatus(w, mq, r.members) }) })
+	r.add("status.txt", func() ([]byte, error) {
+		return text(func(w io.Writer) error { return showStatus(w, mq, r.members, r.revisions(ctx, mq)) })
+	})
 	r.add("explain.txt", func() ([]byte, error) {
 		e, err := r.explain(ctx, mq)
 		if err != nil {

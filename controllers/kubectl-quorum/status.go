@@ -40,12 +40,12 @@ func newStatus(c *cluster) *cobra.Command {
 			}
 			return remote.PrintJSON(c.out, mq.Status)
 		}
-		return showStatus(c.out, mq, c.members)
+		return showStatus(c.out, mq, c.members, c.revisions(cmd.Context(), mq))
 	}
 	return cmd
 }
 
-func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod) error {
+func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod, revisions revisionReader) error {
 	s := &mq.Status
 	if warning := staleWarning(mq, members); warning != "" {
 		fmt.Fprintf(w, "%s\n\nThe operator last reported:\n", warning)
@@ -58,9 +58,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod) 
 		}
 		fmt.Fprintln(w)
 	}
-	if revision := wayBack(s); revision != "" {
-		fmt.Fprintf(w, "The way back is revision %s: reverting the spec to it needs no trial.\n", revision)
-	}
+	showRevisions(w, s, revisions)
 	showBackup(w, s, time.Now())
 	if len(s.Members) > 0 {
 		fmt.Fprintln(w)
@@ -98,18 +96,6 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod) 
 		}
 	}
 	return nil
-}
-
-// wayBack returns the revision to which a revert would return, or "".
-func wayBack(s *v1alpha1.MetadataQuorumStatus) string {
-	switch r := s.Rollout; {
-	case r == nil:
-		return ""
-	case r.StableRevision != s.Revision && r.StartedAt != nil && r.CompletedAt == nil: // an update is in progress
-		return r.StableRevision
-	default:
-		return r.PreviousRevision
-	}
 }
 
 // operatorName is the label app.kubernetes.io/name of the operator's Pods, and findOperator the command that lists them.

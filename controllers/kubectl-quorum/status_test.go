@@ -17,7 +17,7 @@ func TestStatusShowsZoneAndReadersOfEachMember(t *testing.T) {
 		{NodeID: 1000, Role: v1alpha1.RoleObserver, Pod: "q-1000", Node: "n", Zone: "a", Ready: true, CaughtUp: true, Readers: new(int32(12))},
 	}
 	var out strings.Builder
-	if err := showStatus(&out, mq, nil); err != nil {
+	if err := showStatus(&out, mq, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	const want = "ZONE READY CAUGHT UP LAG READERS MESSAGE 0 Voter - - - no no - - 1000 Observer q-1000 n a yes yes 0 12"
@@ -43,7 +43,7 @@ func TestStatusFirstSaysThatItIsOutOfDate(t *testing.T) {
 		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
 		change(mq, &pod)
 		var out strings.Builder
-		if err := showStatus(&out, mq, []corev1.Pod{pod}); err != nil || !strings.HasPrefix(out.String(), want) {
+		if err := showStatus(&out, mq, []corev1.Pod{pod}, nil); err != nil || !strings.HasPrefix(out.String(), want) {
 			t.Errorf("got %v and\n%s\nwant it to begin with %q", err, &out, want)
 		}
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
 func TestAForecastPrintsTheTrialAndWhatIsUnknown(t *testing.T) {
@@ -24,16 +26,27 @@ func TestAForecastPrintsTheTrialAndWhatIsUnknown(t *testing.T) {
 	}
 }
 
-func TestTheStatusNamesTheWayBack(t *testing.T) {
+func TestTheStatusSaysWhatTheRevisionChanges(t *testing.T) {
 	started := new(metav1.Now())
+	read := func(name string) (*resources.Stored, error) {
+		if name == "hidden" {
+			return nil, errors.New("forbidden")
+		}
+		return &resources.Stored{Image: "image:" + name}, nil
+	}
 	for want, rollout := range map[string]v1alpha1.RolloutStatus{
-		"stable":   {StableRevision: "stable", PreviousRevision: "previous", StartedAt: started},
-		"previous": {StableRevision: "new", PreviousRevision: "previous", StartedAt: started, CompletedAt: started},
+		"being updated from revision b to c.\nRevision c changes the image from image:b to image:c.\n": {
+			StableRevision: "b", PreviousRevision: "a", StartedAt: started,
+		},
+		"the previous revision is b.\nRevision c changes the image from image:b to image:c.\n": {
+			StableRevision: "c", PreviousRevision: "b", StartedAt: started, CompletedAt: started,
+		},
+		"the previous revision is hidden. Their differences are unknown: forbidden\n": {StableRevision: "c", PreviousRevision: "hidden"},
 	} {
 		var out strings.Builder
-		mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Revision: "new", Rollout: &rollout}}
-		if err := showStatus(&out, mq, nil); err != nil || !strings.Contains(out.String(), "The way back is revision "+want) {
-			t.Errorf("got %v and this output, want the revision %s:\n%s", err, want, &out)
+		mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Revision: "c", Rollout: &rollout}}
+		if err := showStatus(&out, mq, nil, read); err != nil || !strings.HasSuffix(out.String(), want) {
+			t.Errorf("got %v and this output, want %q at its end:\n%s", err, want, &out)
 		}
 	}
 }

@@ -68,11 +68,11 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 		"node.id": config.Reference(envNodeID),
 		// With the cluster ID, a member can start on an empty disk. It then starts as an observer, because `quorum
 		// run` never formats a disk as a voter's.
-		"cluster.id":      clusterID,
-		"observer.only":   config.Reference(envObserverOnly),
-		"process.roles":   "controller",
-		"broker.rack":     config.Reference(envRack),
-		"config.revision": revision,
+		"cluster.id":    clusterID,
+		"observer.only": config.Reference(envObserverOnly),
+		"process.roles": "controller",
+		"broker.rack":   config.Reference(envRack),
+		revisionSetting: revision,
 
 		"listeners":                 strings.Join(listeners, ","),
 		"advertised.listeners":      strings.Join(advertised, ","),

@@ -202,7 +202,10 @@ func Configures(o Object, clusterID string) bool {
 	return slices.Contains(strings.Split(file, "\n"), clusterIDSetting+clusterID)
 }
 
-const clusterIDSetting = "cluster.id="
+const (
+	clusterIDSetting = "cluster.id="
+	revisionSetting  = "config.revision"
+)
 
 // ClusterIDOnly returns the part of a revision's ConfigMap that Configures reads.
 func ClusterIDOnly(files map[string]string) map[string]string {
