@@ -400,3 +400,13 @@ func TestARolloutCompletesWhileAVolumeCannotGrow(t *testing.T) {
 		t.Error("all members are updated, and the rollout has no completedAt")
 	}
 }
+
+func TestSecuredIsUnknownOnlyIfThePlanSaysSo(t *testing.T) {
+	for unknown, want := range map[bool]metav1.ConditionStatus{true: metav1.ConditionUnknown, false: metav1.ConditionFalse} {
+		s := trouble(noTrouble)
+		s.security = &security{plan: access.Plan{Reason: v1alpha1.ReasonMoving, Unknown: unknown}}
+		if got := securedCondition(conditionFacts{scope: s}); got.status != want || got.reason != v1alpha1.ReasonMoving {
+			t.Errorf("got %+v, want %s with the reason Moving", got, want)
+		}
+	}
+}

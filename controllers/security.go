@@ -226,5 +226,8 @@ func securedCondition(f conditionFacts) condition {
 	if moving && f.obs.Want.Hibernated && !f.starting {
 		return condition{metav1.ConditionFalse, v1alpha1.ReasonHibernated, "the members load their certificates when they start"}
 	}
+	if sec.plan.Unknown && !f.starting {
+		return condition{status: metav1.ConditionUnknown, reason: sec.plan.Reason, message: sec.plan.Message}
+	}
 	return f.report(metav1.ConditionFalse, plan.Finding{Reason: sec.plan.Reason, Message: sec.plan.Message, NormalAtStart: moving})
 }

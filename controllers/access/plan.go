@@ -19,7 +19,9 @@ type Plan struct {
 	Writes          []Write
 	Status          v1alpha1.SecurityStatus
 	Reason, Message string // of the condition Secured
-	Overdue         bool   // a running member has not loaded its new files in time
+	// Unknown is true if the quorum would be secured, except that members which do not respond may lack their files.
+	Unknown bool
+	Overdue bool // a running member has not loaded its new files in time
 }
 
 // Write creates, updates or deletes a Secret.
@@ -144,6 +146,8 @@ type propagation struct {
 	// behind is true if an awaited or late member counts as outdated in the status. A member that merely does
 	// not respond is not counted if the status said that all were up to date (Facts.Confirmed).
 	behind bool
+	// lacking is true if a member is known to lack the files: it says so, or its Secret does not have them yet.
+	lacking bool
 }
 
 // enough reports whether a majority has the files and no other member is still expected to load them.
@@ -158,11 +162,14 @@ func propagationOf(f Facts, secrets []Write, timeout time.Duration) propagation 
 	votes := 0
 	for i, m := range f.Members {
 		w := secrets[i]
+		loaded := m.Access != nil && m.Access.Generation == generation(w.Data) && m.hasServerCertificate(w.Data)
+		written := m.HasPod && f.alreadyWritten(w)
+		s.lacking = s.lacking || (m.HasPod && !written) || (m.Responds && !loaded)
 		switch {
 		case !m.HasPod: // its Secret is written before its Pod is created
-		case !f.alreadyWritten(w):
+		case !written:
 			s.awaited, s.behind = append(s.awaited, m.NodeID), true
-		case m.Access != nil && m.Access.Generation == generation(w.Data) && m.hasServerCertificate(w.Data):
+		case loaded:
 			if slices.Contains(f.Voters, m.NodeID) {
 				votes++
 			}

@@ -443,3 +443,37 @@ func TestAnEditedRecordIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestSilenceAloneMakesSecuredUnknown(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*world)
+		unknown bool
+	}{
+		"nothing else":            {change: func(*world) {}, unknown: true},
+		"an unfinished rotation":  {change: (*world).rotate},
+		"an unfinished migration": {change: func(w *world) { w.Spec.Mode = new(v1alpha1.ModePlain) }},
+		"plaintext clients":       {change: func(w *world) { w.Spec.Mode = new(v1alpha1.ModeMixed) }},
+		"an invalid Secret": {change: func(w *world) {
+			w.Spec.Users = []v1alpha1.UserSpec{{Name: "other", Role: v1alpha1.UserAppend, PasswordSecretName: new("missing")}}
+		}},
+		"an expired certificate": {change: func(w *world) { w.Now = w.Now.Add(400 * day) }},
+		"a member that responds with old files": {change: func(w *world) {
+			w.pods[0].away, w.pods[0].files.generation = false, "old"
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := secured(t)
+			for _, p := range w.pods {
+				p.away = true
+			}
+			c.change(w)
+			w.reconcile()
+			if c.unknown { // the second reconcile no longer finds the members confirmed in the status
+				w.reconcile()
+			}
+			if w.plan.Reason == v1alpha1.ReasonSecured || w.plan.Unknown != c.unknown {
+				t.Errorf("got %s (unknown: %t): %s; want unknown: %t", w.plan.Reason, w.plan.Unknown, w.plan.Message, c.unknown)
+			}
+		})
+	}
+}

@@ -47,7 +47,15 @@ func (r *Record) report(f Facts, s propagation) Plan {
 		}
 	}
 	reason, message := r.condition(f, s)
-	return Plan{Status: st, Reason: reason, Message: message, ServerLifetime: lifetime}
+	p := Plan{Status: st, Reason: reason, Message: message, ServerLifetime: lifetime}
+	if reason == v1alpha1.ReasonMoving && !s.lacking {
+		ifAllLoaded, _ := r.condition(f, propagation{majority: true})
+		p.Unknown = ifAllLoaded == v1alpha1.ReasonSecured
+	}
+	if p.Unknown {
+		p.Message = "the operator cannot tell whether all members have loaded the current certificates and users" + s.waiting(f)
+	}
+	return p
 }
 
 // condition returns the most important reason why the quorum is not secured.
