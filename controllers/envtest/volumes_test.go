@@ -43,6 +43,29 @@ var _ = Describe("Volumes", func() {
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", uids["q-0"]))
 	}, SpecTimeout(3*time.Minute))
 
+	It("stall an expansion that no driver answers, until the size is reverted", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		operatorTime := &clock{}
+		startOperator(ctx, ns, withClock(operatorTime))
+		class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: ns}, Provisioner: "example.com/none", AllowVolumeExpansion: new(true)}
+		Expect(c.Create(ctx, class)).To(Succeed())
+		DeferCleanup(func(ctx SpecContext) { Expect(c.Delete(ctx, class)).To(Succeed()) })
+		b := testQuorum(ns, "q").voters(1)
+		b.Spec.Storage = &v1alpha1.StorageSpec{StorageClassName: &class.Name}
+		mq := b.create(ctx)
+		expectCurrent(ctx, mq)
+
+		Expect(patchSpec(ctx, mq, `storage: {size: 2Gi}`)).To(Succeed())
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.Members[0].ExpansionPendingSince).NotTo(BeNil())
+			g.Expect(kstatus(live)).To(Equal("InProgress"))
+		})
+		operatorTime.forward(v1alpha1.DefaultMemberTimeout + time.Second)
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonVolumeNotGrown)).To(ContainSubstring("set spec.storage.size back to 1Gi"))
+		Expect(patchSpec(ctx, mq, `storage: {size: 1Gi}`)).To(Succeed())
+		Expect(expectCurrent(ctx, mq).Status.Members[0].ExpansionPendingSince).To(BeNil())
+	}, SpecTimeout(time.Minute))
+
 	It("grow with storage.size once their StorageClass and the quota allow it", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
