@@ -275,7 +275,6 @@ func (f freeFanOut) measure(ctx context.Context, l *limited) error {
 	}
 	r, complete := l.follow(ctx, f.tables)
 	defer r.stop()
-	pause(ctx, 5*time.Second) // until the Tables have reached their members, and have their standbys
 	if err := l.begin(ctx); err != nil {
 		return err
 	}
@@ -310,6 +309,7 @@ func (l *limited) follow(ctx context.Context, tables int) (r *readers, complete 
 	for r.served.Load() < int64(tables) && pause(ctx, 200*time.Millisecond) {
 		l.put(ctx, stampBytes, 1)
 	}
+	pause(ctx, 5*time.Second) // until the Tables have reached their members, and have their standbys
 	return r, complete
 }
 
