@@ -314,9 +314,9 @@ func (d *delivery) bound() time.Duration {
 	bytes := int64(d.plan.size * d.plan.writes)
 	bound := d.share().Time(bytes * int64(len(d.receivers)+d.followers()))
 	// TCP begins with ten segments, and doubles them in each round trip. Each later write takes one more Fetch.
-	roundTrips := time.Duration(math.Ceil(math.Log2(float64(bytes)/14480+1))) + time.Duration(d.plan.writes-1)
+	roundTrips := int(math.Ceil(math.Log2(float64(bytes)/14480+1))) + d.plan.writes - 1
 	for _, r := range d.receivers {
-		bound = max(bound, r.rate.Time(bytes), roundTrips*r.roundTrip)
+		bound = max(bound, r.rate.Time(bytes), time.Duration(roundTrips)*r.roundTrip)
 	}
 	return bound
 }

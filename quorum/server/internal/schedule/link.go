@@ -105,13 +105,20 @@ func (e *experiment) update(now raft.Instant, own, total traffic, votersWait boo
 	case fell || rose:
 		*e = experiment{rate: total.rate, fewest: total.moving}
 	default:
+		if !e.full && total.moving <= e.fewest { // the reference may include a burst that a shaper allows after an idle time
+			e.rate = (e.rate + total.rate) / 2
+		}
 		e.fewest = min(e.fewest, total.moving)
 		e.full = e.full && now < e.fullUntil
 	}
 
-	if e.full && !e.outlier {
+	switch {
+	case e.full && !e.outlier:
 		e.turns = int(own.turns * 2 / 3) // slower than the doubling, because bytes in flight delay the effect
-	} else {
+	case votersWait && !rose && own.rate < total.rate/2:
+		// Voters have no window, so they keep most of a full link at first. A doubling would overshoot far before it showed.
+		e.turns = int(math.Round(own.turns)) + 1
+	default:
 		e.turns = int(math.Round(own.turns * 2))
 	}
 }
@@ -186,12 +193,13 @@ func (l *link) votersGoFirst(in lane) bool { return l.experiments[in].full && l.
 func (l *link) needsParts(in lane) bool { return in == largeLane || l.experiments[in].hold > 0 }
 
 // windowRate returns the rate for which a transfer sizes its window (see transport.Pacing), or 0 for no window. The window keeps
-// the link's queue short. It is lifted when the rate changes, because it may be the cause, for example behind a neighbor's queue.
+// the link's queue short. Behind a neighbor's queue it lowers the rate, which more turns make up for. A transfer that is alone
+// instead has no window after the rate has changed.
 func (l *link) windowRate(t *transfer) float64 {
 	switch e := &l.experiments[t.lane]; {
 	case t.phase == paused:
 		return 1 // the smallest window
-	case e.outlier:
+	case e.outlier && l.sending[t.lane] == 1 && l.sending[voterLane] == 0:
 		return 0
 	case e.full:
 		return e.rate / float64(max(l.sending[t.lane], 1))
