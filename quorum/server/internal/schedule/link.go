@@ -21,10 +21,10 @@ import (
 // cannot confirm itself.
 const (
 	// A round lasts minRound, so that 128 receivers are sending after a third of a second. If it has carried less than roundBytes, it
-	// lasts maxRound instead, because the kernel sends and acknowledges up to 64 KiB at once.
+	// lasts maxRound instead, because a burst or a repaired loss makes the acknowledged bytes jump by 64 KiB or more.
 	minRound   = 50 * time.Millisecond
 	maxRound   = 100 * time.Millisecond
-	roundBytes = 200 << 10
+	roundBytes = 256 << 10
 
 	// tolerance is how far the total rate may vary between rounds and still count as the same. It is also the most bandwidth that
 	// the evidence can leave unused.
