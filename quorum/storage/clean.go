@@ -22,6 +22,10 @@ type CleanOptions struct {
 	// ReadBytes limits how much extra log, counted in whole segments, is kept so that a peer that
 	// downloads an older checkpoint can continue after it.
 	ReadBytes int64
+	// Early has the end offsets of checkpoints that exist only to shorten the reads of clients. Such a checkpoint is deleted once
+	// there is a newer one. It does not count against the limits, and no log is deleted because of it. If a peer downloads it, it
+	// is treated like any other.
+	Early []int64
 }
 
 // Cleaning holds the files that BeginClean has removed from the in-memory lists, until Run deletes
@@ -69,13 +73,8 @@ func (d *Dir) cleanBelow(offset int64) error {
 func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.list) == 0 {
-		return nil, 0
-	}
-	newest := c.list[len(c.list)-1]
-	bytes := int64(0)
-	for _, p := range c.list {
-		bytes += p.Size
+	var regular []*checkpoint
+	for i, p := range c.list {
 		if !p.aged {
 			p.seen = o.Now
 			p.until = o.Now
@@ -84,6 +83,28 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		if p.asked {
 			p.until, p.asked = o.Now.Add(keepRead), false
 		}
+		switch wasRead := p.until > p.seen; {
+		case wasRead || !slices.Contains(o.Early, p.ID.Offset):
+			regular = append(regular, p)
+		case i < len(c.list)-1:
+			gone = append(gone, p)
+		}
+	}
+	if len(regular) > 0 {
+		var expired []*checkpoint
+		expired, floor = o.beyondRetention(regular, l)
+		gone = append(gone, expired...)
+	}
+	c.list = slices.DeleteFunc(slices.Clone(c.list), func(p *checkpoint) bool { return slices.Contains(gone, p) })
+	return gone, floor
+}
+
+// beyondRetention returns the checkpoints of a list that are beyond the limits, and the offset from which the log must be kept.
+func (o CleanOptions) beyondRetention(list []*checkpoint, l *Log) (gone []*checkpoint, floor int64) {
+	newest := list[len(list)-1]
+	bytes := int64(0)
+	for _, p := range list {
+		bytes += p.Size
 	}
 	read := func(p *checkpoint) bool {
 		return p.until > o.Now && o.ReadBytes > 0 && l.sizeWithin(p.ID.Offset, newest.ID.Offset) <= o.ReadBytes
@@ -95,7 +116,7 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	}
 	// While the oldest checkpoint is over a limit, drop the log before it. If that is not enough, drop the
 	// checkpoint too, and repeat with the next one.
-	kept := slices.Clone(c.list)
+	kept := list
 	for kept[0].ID.Offset <= o.HighWatermark && due(kept[0]) {
 		floor = kept[0].ID.Offset
 		replaced := len(kept) > 1 && kept[1].ID.Offset <= o.HighWatermark
@@ -109,15 +130,12 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	// While an old checkpoint is kept for a download, the ones between it and the newest still expire.
 	// Otherwise they would pile up during a download that takes days.
 	if read(kept[0]) {
-		kept = slices.DeleteFunc(kept, func(p *checkpoint) bool {
-			old := p != kept[0] && p != newest && due(p)
-			if old {
+		for _, p := range kept[1:] {
+			if p != newest && due(p) {
 				gone, bytes = append(gone, p), bytes-p.Size
 			}
-			return old
-		})
+		}
 	}
-	c.list = kept
 	return gone, floor
 }
 

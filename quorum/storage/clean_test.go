@@ -3,6 +3,7 @@ package storage_test
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -34,6 +35,37 @@ func TestNothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	if !storage.IsToken(err, storage.SnapshotMissing) && !storage.IsToken(err, storage.LogCorrupt) {
 		t.Errorf("a checkpoint at 60 and a log from %d: %v", start, err)
 	}
+}
+
+func TestEarlyCheckpointsChangeNoRetention(t *testing.T) {
+	d := filled(t, formatted(t), 40)
+	defer d.Abandon()
+	var early []int64
+	expect := func(start int64, want ...int64) {
+		t.Helper()
+		cleanWith(t, d, storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20, Early: early})
+		var got []int64
+		for _, info := range d.Checkpoints() {
+			got = append(got, info.ID.Offset)
+		}
+		if !slices.Equal(got, want) || d.Log.Start() > start {
+			t.Fatalf("checkpoints at %v and a log from %d, want %v and at most %d", got, d.Log.Start(), want, start)
+		}
+	}
+	early = append(early, compactTo(t, d, 21).ID.Offset)
+	expect(0, 21)
+	compactTo(t, d, 30)
+	expect(30, 30)
+	early = append(early, compactTo(t, d, 60).ID.Offset)
+	expect(30, 30, 60)
+	downloaded := compactTo(t, d, 90).ID
+	early = append(early, downloaded.Offset)
+	expect(30, 30, 90)
+	if _, _, err := d.ReadCheckpoint(nil, downloaded, 0, 10); err != nil {
+		t.Fatal(err)
+	}
+	early = append(early, compactTo(t, d, 120).ID.Offset)
+	expect(90, 90, 120)
 }
 
 // A checkpoint that a peer keeps reading is kept, with the log after it, while the newer ones before
