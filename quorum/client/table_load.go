@@ -189,7 +189,7 @@ func (l *loader) step(ctx context.Context) error {
 		return l.countReload(reloadForTombstone)
 	}
 	if got.gap {
-		l.publishAt = max(l.publishAt, got.end)
+		l.publishAt = max(l.publishAt, endOfGap(got))
 	}
 	l.updateAsOf(got)
 	if err := l.applyBatches(got); err != nil {
@@ -207,6 +207,15 @@ func (l *loader) step(ctx context.Context) error {
 		l.options.Progress(position.offset, l.publishAt)
 	}
 	return nil
+}
+
+// endOfGap returns the offset at which the entries are a state of the log again after a gap. That is the end of the snapshot, if
+// the member has named it. A Table that is slower than the writers may never reach the end of the log.
+func endOfGap(got fetched) int64 {
+	if got.scan != nil && got.scan.SnapshotEnd > 0 {
+		return min(got.scan.SnapshotEnd, got.end) // a snapshot may end with control records, beyond the end of the topic
+	}
+	return got.end
 }
 
 // conclude publishes the working entries, or discards them if the limits have made them incomplete.
