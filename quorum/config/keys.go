@@ -97,7 +97,8 @@ var keys = []Key{
 	kafka(integer("metadata.log.max.record.bytes.between.snapshots", "20971520", 1, math.MaxInt64, func(c *Config, v int64) { c.SnapshotBytes = v },
 		"A snapshot is created when the log has grown by this many bytes since the last snapshot, "+
 			"or by half of that snapshot's size if that is more. The second rule keeps a large snapshot from being rewritten after "+
-			"every small change. Capped at a sixteenth of the volume.")),
+			"every small change. Capped at a sixteenth of the volume. Unless this key is set, a member also creates an early snapshot "+
+			"ten seconds after the log has grown by 1 MiB and by half of the last snapshot's size, which keeps the loads of new readers short.")),
 	kafka(millis("metadata.log.max.snapshot.interval.ms", "3600000", 0, maxMs, func(c *Config, v time.Duration) { c.SnapshotInterval = v },
 		"A snapshot is created when the last one reaches this age, if anything has been appended since. 0 disables this.")),
 	kafka(integer("metadata.max.retention.bytes", "104857600", -1, math.MaxInt64, func(c *Config, v int64) { c.RetentionBytes = max(v, 0) },

@@ -32,6 +32,8 @@ type Config struct {
 	// AsyncReads keeps disk reads out of Step. The driver gets a Range or Search to run for a client's
 	// or an observer's read, and a storage.Section of a file to send for a snapshot or a voter's large response.
 	AsyncReads bool
+	// SlowestReader returns the lowest offset at which a client is reading, or math.MaxInt64 if there is none. It may be nil.
+	SlowestReader func() int64
 	// Wall is the wall clock. It provides timestamps and never drives a timer. A simulation passes its
 	// own.
 	Wall func() time.Time

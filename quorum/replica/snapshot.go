@@ -26,6 +26,8 @@ type Snapshots struct {
 	// Interval is how long after the last snapshot the next one is created, if there are new records. 0
 	// disables this trigger.
 	Interval time.Duration
+	// Early adds snapshots between those of Bytes and Interval, which are called regular.
+	Early EarlySnapshots
 
 	// DeleteRetention is how long a tombstone is kept, counted from the first snapshot that holds it.
 	DeleteRetention time.Duration
@@ -66,6 +68,7 @@ type snapshots struct {
 	// many bytes are free, the next attempt is made early.
 	retryAtFree int64
 	clean       raft.Instant // when to apply retention next
+	early       early
 
 	making    *Job                // the job that is creating a snapshot, or nil
 	cleanings []*storage.Cleaning // the deletions that are running
@@ -124,24 +127,30 @@ func (r *Replica) keepSnapshots() {
 		r.clean()
 	}
 	r.hurryJobs()
-	if r.now < r.snapshotDue() {
-		return
-	}
-	r.snapshots.notBefore = r.now.Add(snapshotRetry)
-	if r.cfg.Snapshots.Opaque {
+	r.planEarlySnapshot()
+	switch isDue := r.now >= r.snapshotDue(); {
+	case isDue && r.cfg.Snapshots.Opaque:
+		r.snapshots.notBefore = r.now.Add(snapshotRetry)
 		r.feed(raft.LearnSnapshot{})
-		return
+	case isDue:
+		r.makeSnapshot(r.node.Settled(), nil)
+	case r.now >= r.earlyDue():
+		r.tryEarlySnapshot()
 	}
-	r.makeSnapshot()
+}
+
+// canSnapshot reports whether there are records for a new snapshot, and none is being created.
+func (r *Replica) canSnapshot() bool {
+	return r.snapshots.making == nil && r.node.Settled() > r.snapshots.newest.ID.Offset
 }
 
 // growth is how many bytes of log trigger the next snapshot after one of the given size.
 func (o *Snapshots) growth(size int64) int64 { return max(o.Bytes, size/2) }
 
-// snapshotDue is when the next snapshot is due, given the current state.
+// snapshotDue is when the next regular snapshot is due, given the current state.
 func (r *Replica) snapshotDue() raft.Instant {
 	s, o := &r.snapshots, &r.cfg.Snapshots
-	if s.making != nil || r.node.Settled() <= s.newest.ID.Offset {
+	if !r.canSnapshot() {
 		return raft.Never
 	}
 	grown := s.since >= o.growth(s.newest.Size)
@@ -196,13 +205,17 @@ func (r *Replica) cleanDue() raft.Instant {
 }
 
 // snapshotDeadline is when keepSnapshots has something to do.
-func (r *Replica) snapshotDeadline() raft.Instant { return min(r.snapshotDue(), r.cleanDue()) }
+func (r *Replica) snapshotDeadline() raft.Instant {
+	return min(r.snapshotDue(), r.earlyDue(), r.cleanDue())
+}
 
-// makeSnapshot starts compacting the committed and flushed log into the next snapshot.
-func (r *Replica) makeSnapshot() {
+// makeSnapshot starts compacting the log into the next snapshot, up to a committed and flushed offset. Once that is the newest
+// snapshot, it calls created, if set, with its end and the bytes of log that it has added.
+func (r *Replica) makeSnapshot(upTo int64, created func(end, logBytes int64)) {
+	r.snapshots.notBefore = r.now.Add(snapshotRetry)
 	live := r.producers.Live(r.now)
 	c, err := r.dir.BeginCompaction(storage.CompactOptions{
-		UpTo:            r.node.Settled(),
+		UpTo:            upTo,
 		Now:             r.cfg.Wall().UnixMilli(),
 		DeleteRetention: r.cfg.Snapshots.DeleteRetention,
 		LiveProducer:    func(id int64) bool { return live[id] },
@@ -234,9 +247,14 @@ func (r *Replica) makeSnapshot() {
 		}
 		r.snapshots.notBefore = r.now
 		r.feed(raft.SnapshotCreated{Snapshot: made.ID})
+		uncovered := r.snapshots.since
 		r.snapshotsChanged()
-		if r.snapshots.newest.ID == made.ID {
-			r.snapshots.age = 0
+		if r.snapshots.newest.ID != made.ID {
+			return
+		}
+		r.snapshots.age = 0
+		if created != nil {
+			created(made.ID.Offset, uncovered-r.snapshots.since)
 		}
 	}
 	r.snapshots.making = job
@@ -293,7 +311,7 @@ func (r *Replica) clean() {
 	s, o := &r.snapshots, &r.cfg.Snapshots
 	options := storage.CleanOptions{
 		Now: r.now, HighWatermark: r.node.Settled(), MaxBytes: o.RetentionBytes, MaxAge: o.Retention,
-		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size),
+		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size), Early: r.earlyOffsets(),
 	}
 	// Keeping files for a peer's download can exceed its limit: only whole segments are deleted, and the
 	// log grows until the next cleaning. So keep nothing for downloads when the free space is near the

@@ -28,6 +28,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 			Opaque:          s.cfg.TopicMode == config.Opaque,
 			Bytes:           s.cfg.SnapshotBytes,
 			Interval:        s.cfg.SnapshotInterval,
+			Early:           s.earlySnapshots(),
 			DeleteRetention: s.cfg.DeleteRetention,
 			RetentionBytes:  s.cfg.RetentionBytes,
 			Retention:       s.cfg.Retention,
@@ -36,6 +37,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 		MaxParkedReads: clientInFlight * s.cfg.MaxConnections,
 		Groups:         group.Options{Rand: s.Rand, Topic: s.cfg.TopicName, Retention: s.groupRetention(), FirstJoinDelay: group.FirstJoinDelay},
 		AsyncReads:     true,
+		SlowestReader:  func() int64 { return s.positions.Slowest(s.now()) },
 		Wall:           s.Wall,
 	}
 	so := storage.Options{
@@ -208,4 +210,12 @@ func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 		c.KRaft = &kraftVersions
 	}
 	return c
+}
+
+// earlySnapshots returns the rule that keeps loads short, unless the user has chosen how much log lies between snapshots.
+func (s *server) earlySnapshots() replica.EarlySnapshots {
+	if s.cfg.Set["metadata.log.max.record.bytes.between.snapshots"] != "" {
+		return replica.EarlySnapshots{}
+	}
+	return replica.EarlySnapshots{Bytes: 1 << 20, Delay: 10 * time.Second, MaxWait: time.Minute}
 }

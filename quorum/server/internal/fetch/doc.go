@@ -7,7 +7,7 @@
 //
 // service.go has the types that connect the package to the server. consumer.go serves Kafka consumers, in the form that form.go
 // chooses. filter.go scans the log for a Table's prefix, and tail.go lets a Table wait at the end. observer.go and search.go serve
-// the rest. range.go reads and sends stored batches, and cache.go lets readers share that work.
+// the rest. range.go reads and sends stored batches, and cache.go lets readers share that work. positions.go tells how far they are.
 //
 // Do not rely on this package: it may change with any release.
 package fetch

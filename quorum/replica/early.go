@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+// EarlySnapshots configures the snapshots that keep a client's load short. A load reads the newest snapshot and all log after it,
+// which can be many times the state before a regular snapshot is due. See docs/adr/0051-early-snapshots-shorten-loads.md.
+type EarlySnapshots struct {
+	// Bytes is how much log since the last snapshot makes an early one due, or half of that snapshot's size if that is more. 0
+	// disables early snapshots.
+	Bytes int64
+	// Delay is the time from then until the snapshot is due. One snapshot then covers a whole burst of writes.
+	Delay time.Duration
+	// MaxWait limits how long a due snapshot waits for the readers that it would overtake; see Config.SlowestReader.
+	MaxWait time.Duration
+}
+
+// checkReadersEvery is how often a waiting snapshot asks for the slowest reader.
+const checkReadersEvery = 250 * time.Millisecond
+
+// early is the state of early snapshots. It is not stored, so all snapshots that a process finds are regular.
+type early struct {
+	next *earlyPlan // nil unless the log after the newest snapshot is long enough
+
+	offsets   []int64      // the ends of the early snapshots that exist
+	covered   int64        // bytes of log between the last regular snapshot and the newest one, if that is early
+	regularAt raft.Instant // when that regular snapshot was created or found
+}
+
+// earlyPlan is an early snapshot that has not begun.
+type earlyPlan struct {
+	after   int64        // the end of the snapshot that it builds on
+	checkAt raft.Instant // when it is due, or asks for the readers again
+
+	// These are set when it is first due. It waits only for the records of that moment, because a reader is rarely at the very
+	// end while writes go on.
+	waiting           bool
+	topicEnd, settled int64
+	giveUpAt          raft.Instant
+}
+
+// planEarlySnapshot starts the delay once the log has grown enough. A nearly full disk has no room for an additional snapshot.
+func (r *Replica) planEarlySnapshot() {
+	s, o := &r.snapshots, &r.cfg.Snapshots
+	grown := s.since > max(o.Early.Bytes, s.newest.Size/2)
+	switch {
+	case o.Early.Bytes == 0 || o.Opaque || !grown || r.nearReserve():
+		s.early.next = nil
+	case s.early.next == nil || s.early.next.after != s.newest.ID.Offset:
+		s.early.next = &earlyPlan{after: s.newest.ID.Offset, checkAt: r.now.Add(o.Early.Delay)}
+	}
+}
+
+// earlyDue is when tryEarlySnapshot has something to do.
+func (r *Replica) earlyDue() raft.Instant {
+	s := &r.snapshots
+	if s.early.next == nil || !r.canSnapshot() {
+		return raft.Never
+	}
+	return max(s.early.next.checkAt, s.notBefore)
+}
+
+// tryEarlySnapshot starts the planned snapshot, unless that must wait for a reader.
+func (r *Replica) tryEarlySnapshot() {
+	s, p := &r.snapshots, r.snapshots.early.next
+	if !p.waiting {
+		p.waiting, p.topicEnd, p.settled = true, r.TopicEnd(), r.node.Settled()
+		p.giveUpAt = r.now.Add(r.cfg.Snapshots.Early.MaxWait)
+	}
+	slowest := int64(math.MaxInt64)
+	if r.cfg.SlowestReader != nil {
+		slowest = r.cfg.SlowestReader()
+	}
+	upTo := r.node.Settled()
+	switch {
+	case slowest >= p.topicEnd:
+		upTo = min(upTo, max(slowest, p.settled))
+	case r.now < p.giveUpAt:
+		p.checkAt = min(r.now.Add(checkReadersEvery), p.giveUpAt)
+		return
+	}
+	s.early.next = nil
+	if !slices.Contains(s.early.offsets, s.newest.ID.Offset) {
+		s.early.covered, s.early.regularAt = 0, s.at
+	}
+	r.makeSnapshot(upTo, func(end, logBytes int64) {
+		s.early.offsets = append(s.early.offsets, end)
+		s.early.covered += logBytes
+	})
+}
+
+// earlyOffsets returns the ends of the snapshots that retention ignores. The newest snapshot becomes a regular one when such a one
+// would have been due, so the log is deleted about as it would be without early snapshots.
+func (r *Replica) earlyOffsets() []int64 {
+	s, e, o := &r.snapshots, &r.snapshots.early, &r.cfg.Snapshots
+	regularIsDue := e.covered >= o.growth(s.newest.Size) || (o.Interval > 0 && r.now >= e.regularAt.Add(o.Interval))
+	e.offsets = slices.DeleteFunc(e.offsets, func(end int64) bool {
+		exists := slices.ContainsFunc(r.dir.Checkpoints(), func(c storage.CheckpointInfo) bool { return c.ID.Offset == end })
+		becomesRegular := end == s.newest.ID.Offset && (regularIsDue || r.nearReserve())
+		return !exists || becomesRegular
+	})
+	return e.offsets
+}
