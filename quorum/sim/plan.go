@@ -83,7 +83,7 @@ type plan struct {
 // generation is the version of the plan generator. A new choice or fault gets a new generation, and is
 // drawn after all existing ones. That way the regression seeds in testdata, run with their own
 // generation, keep producing the plans with which they failed.
-const generation = 21
+const generation = 22
 
 // draw generates the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -237,6 +237,9 @@ func drawAs(seed uint64, generation int) plan {
 	// Without the check, members behave like older releases, or like those behind a service mesh.
 	p.checksMachines = generation >= 20 && d.chance(0.8)
 	p.relays = generation >= 21 && d.chance(0.5)
+	if generation >= 22 && p.snapshots.bytes > 0 {
+		p.snapshots.early = drawEarlySnapshots(d)
+	}
 	return p
 }
 

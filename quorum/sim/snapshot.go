@@ -38,6 +38,7 @@ type snapshotPlan struct {
 	expire   bool          // tombstones expire at once
 	maxBytes int           // size limit of one FetchSnapshot response
 	job      time.Duration // how long it takes to create, verify or delete a snapshot
+	early    replica.EarlySnapshots
 }
 
 func drawSnapshots(d dice) snapshotPlan {
@@ -49,15 +50,31 @@ func drawSnapshots(d dice) snapshotPlan {
 	}
 }
 
+// drawEarlySnapshots scales the sizes and times down, so that a run has several early snapshots between two regular ones.
+func drawEarlySnapshots(d dice) replica.EarlySnapshots {
+	return replica.EarlySnapshots{
+		Bytes:   oneOf[int64](d, 0, 200, 500),
+		Delay:   oneOf(d, 10*time.Millisecond, 300*time.Millisecond),
+		MaxWait: oneOf(d, 100*time.Millisecond, time.Second),
+	}
+}
+
+// slowestReader invents a reader near the end of the topic, so that early snapshots wait, give up, and end inside batches.
+func (m *member) slowestReader() int64 {
+	m.w.saw(earlySnapshotDue)
+	return m.replica.TopicEnd() + 5 - m.dice.Int64N(15)
+}
+
 func (p snapshotPlan) String() string {
 	if p.bytes == 0 {
 		return "no snapshots"
 	}
-	return fmt.Sprintf("snapshots each %d bytes in %v, %d bytes retained, fetched by %d bytes", p.bytes, p.job, p.retained, p.maxBytes)
+	return fmt.Sprintf("snapshots each %d bytes in %v, early ones %+v, %d bytes retained, fetched by %d bytes",
+		p.bytes, p.job, p.early, p.retained, p.maxBytes)
 }
 
 func (p snapshotPlan) options() replica.Snapshots {
-	o := replica.Snapshots{Bytes: p.bytes, Interval: p.interval, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
+	o := replica.Snapshots{Bytes: p.bytes, Interval: p.interval, Early: p.early, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
 	if p.expire {
 		o.DeleteRetention = 0
 	}
