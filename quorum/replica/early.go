@@ -21,6 +21,16 @@ type EarlySnapshots struct {
 	MaxWait time.Duration
 }
 
+// snapshotKind tells whom a snapshot serves.
+type snapshotKind uint8
+
+const (
+	regularSnapshot snapshotKind = iota
+	// earlySnapshot is only for clients. The core does not learn of it, so a peer copies the log instead: unlike a download, that
+	// continues after an election.
+	earlySnapshot
+)
+
 // checkReadersEvery is how often a waiting snapshot asks for the slowest reader.
 const checkReadersEvery = 250 * time.Millisecond
 
@@ -31,6 +41,12 @@ type early struct {
 	offsets   []int64      // the ends of the early snapshots that exist
 	covered   int64        // bytes of log between the last regular snapshot and the newest one, if that is early
 	regularAt raft.Instant // when that regular snapshot was created or found
+}
+
+// add records a new early snapshot, and how many bytes of log it covers beyond the one before.
+func (e *early) add(end, logBytes int64) {
+	e.offsets = append(e.offsets, end)
+	e.covered += logBytes
 }
 
 // earlyPlan is an early snapshot that has not begun.
@@ -89,21 +105,20 @@ func (r *Replica) tryEarlySnapshot() {
 	if !slices.Contains(s.early.offsets, s.newest.ID.Offset) {
 		s.early.covered, s.early.regularAt = 0, s.at
 	}
-	r.makeSnapshot(upTo, func(end, logBytes int64) {
-		s.early.offsets = append(s.early.offsets, end)
-		s.early.covered += logBytes
-	})
+	r.makeSnapshot(upTo, earlySnapshot)
 }
 
-// earlyOffsets returns the ends of the snapshots that retention ignores. The newest snapshot becomes a regular one when such a one
-// would have been due, so the log is deleted about as it would be without early snapshots.
-func (r *Replica) earlyOffsets() []int64 {
+// reviewEarlySnapshots forgets those that were deleted. It also makes the newest one regular once a regular one would have been
+// due, so that the log is deleted about as it would be without early snapshots.
+func (r *Replica) reviewEarlySnapshots() {
 	s, e, o := &r.snapshots, &r.snapshots.early, &r.cfg.Snapshots
-	regularIsDue := e.covered >= o.growth(s.newest.Size) || (o.Interval > 0 && r.now >= e.regularAt.Add(o.Interval))
 	e.offsets = slices.DeleteFunc(e.offsets, func(end int64) bool {
-		exists := slices.ContainsFunc(r.dir.Checkpoints(), func(c storage.CheckpointInfo) bool { return c.ID.Offset == end })
-		becomesRegular := end == s.newest.ID.Offset && (regularIsDue || r.nearReserve())
-		return !exists || becomesRegular
+		return !slices.ContainsFunc(r.dir.Checkpoints(), func(c storage.CheckpointInfo) bool { return c.ID.Offset == end })
 	})
-	return e.offsets
+	grown := e.covered >= o.growth(s.newest.Size)
+	aged := o.Interval > 0 && r.now >= e.regularAt.Add(o.Interval)
+	if i := slices.Index(e.offsets, s.newest.ID.Offset); i >= 0 && (grown || aged || r.nearReserve()) {
+		e.offsets = slices.Delete(e.offsets, i, i+1)
+		r.feed(raft.SnapshotCreated{Snapshot: s.newest.ID})
+	}
 }

@@ -65,6 +65,20 @@ func TestEarlySnapshotNeedsItsBytesAndHalfOfTheLastSnapshot(t *testing.T) {
 	d.expectSnapshot(3*time.Hour, idle)
 }
 
+func TestPeersAreOfferedAnEarlySnapshotOnlyOnceItIsRegular(t *testing.T) {
+	d := newDriverWith(t, withEarly)
+	end := d.rewrite(3)
+	d.expectSnapshot(10*time.Second, end)
+	d.pass(58 * time.Minute)
+	if got := d.r.Status().Snapshot; got != nil {
+		t.Errorf("the core knows the early snapshot %v", *got)
+	}
+	d.pass(3 * time.Minute)
+	if got := d.r.Status().Snapshot; got == nil || got.Offset != end {
+		t.Errorf("after an hour the core knows the snapshot %v, want one up to %d", got, end)
+	}
+}
+
 func TestEarlySnapshotIsDueAfterARestart(t *testing.T) {
 	d := newDriverWith(t, withEarly)
 	end := d.rewrite(3)

@@ -133,7 +133,7 @@ func (r *Replica) keepSnapshots() {
 		r.snapshots.notBefore = r.now.Add(snapshotRetry)
 		r.feed(raft.LearnSnapshot{})
 	case isDue:
-		r.makeSnapshot(r.node.Settled(), nil)
+		r.makeSnapshot(r.node.Settled(), regularSnapshot)
 	case r.now >= r.earlyDue():
 		r.tryEarlySnapshot()
 	}
@@ -209,9 +209,8 @@ func (r *Replica) snapshotDeadline() raft.Instant {
 	return min(r.snapshotDue(), r.earlyDue(), r.cleanDue())
 }
 
-// makeSnapshot starts compacting the log into the next snapshot, up to a committed and flushed offset. Once that is the newest
-// snapshot, it calls created, if set, with its end and the bytes of log that it has added.
-func (r *Replica) makeSnapshot(upTo int64, created func(end, logBytes int64)) {
+// makeSnapshot starts compacting the log into the next snapshot, up to a committed and flushed offset.
+func (r *Replica) makeSnapshot(upTo int64, kind snapshotKind) {
 	r.snapshots.notBefore = r.now.Add(snapshotRetry)
 	live := r.producers.Live(r.now)
 	c, err := r.dir.BeginCompaction(storage.CompactOptions{
@@ -246,15 +245,16 @@ func (r *Replica) makeSnapshot(upTo int64, created func(end, logBytes int64)) {
 			return
 		}
 		r.snapshots.notBefore = r.now
-		r.feed(raft.SnapshotCreated{Snapshot: made.ID})
+		if kind == regularSnapshot {
+			r.feed(raft.SnapshotCreated{Snapshot: made.ID})
+		}
 		uncovered := r.snapshots.since
 		r.snapshotsChanged()
-		if r.snapshots.newest.ID != made.ID {
-			return
+		if r.snapshots.newest.ID == made.ID {
+			r.snapshots.age = 0
 		}
-		r.snapshots.age = 0
-		if created != nil {
-			created(made.ID.Offset, uncovered-r.snapshots.since)
+		if kind == earlySnapshot {
+			r.snapshots.early.add(made.ID.Offset, uncovered-r.snapshots.since)
 		}
 	}
 	r.snapshots.making = job
@@ -309,9 +309,10 @@ func (r *Replica) snapshotsChanged() {
 // forever.
 func (r *Replica) clean() {
 	s, o := &r.snapshots, &r.cfg.Snapshots
+	r.reviewEarlySnapshots()
 	options := storage.CleanOptions{
 		Now: r.now, HighWatermark: r.node.Settled(), MaxBytes: o.RetentionBytes, MaxAge: o.Retention,
-		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size), Early: r.earlyOffsets(),
+		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size), Early: s.early.offsets,
 	}
 	// Keeping files for a peer's download can exceed its limit: only whole segments are deleted, and the
 	// log grows until the next cleaning. So keep nothing for downloads when the free space is near the

@@ -23,8 +23,7 @@ type CleanOptions struct {
 	// downloads an older checkpoint can continue after it.
 	ReadBytes int64
 	// Early has the end offsets of checkpoints that exist only to shorten the reads of clients. Such a checkpoint is deleted once
-	// there is a newer one. It does not count against the limits, and no log is deleted because of it. If a peer downloads it, it
-	// is treated like any other.
+	// there is a newer one. It does not count against the limits, and no log is deleted because of it.
 	Early []int64
 }
 
@@ -83,8 +82,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		if p.asked {
 			p.until, p.asked = o.Now.Add(keepRead), false
 		}
-		switch wasRead := p.until > p.seen; {
-		case wasRead || !slices.Contains(o.Early, p.ID.Offset):
+		switch {
+		case !slices.Contains(o.Early, p.ID.Offset):
 			regular = append(regular, p)
 		case i < len(c.list)-1:
 			gone = append(gone, p)

@@ -43,7 +43,7 @@ func TestEarlyCheckpointsChangeNoRetention(t *testing.T) {
 	var early []int64
 	expect := func(start int64, want ...int64) {
 		t.Helper()
-		cleanWith(t, d, storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1, ReadBytes: 1 << 20, Early: early})
+		cleanWith(t, d, storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1, Early: early})
 		var got []int64
 		for _, info := range d.Checkpoints() {
 			got = append(got, info.ID.Offset)
@@ -58,14 +58,10 @@ func TestEarlyCheckpointsChangeNoRetention(t *testing.T) {
 	expect(30, 30)
 	early = append(early, compactTo(t, d, 60).ID.Offset)
 	expect(30, 30, 60)
-	downloaded := compactTo(t, d, 90).ID
-	early = append(early, downloaded.Offset)
+	early = append(early, compactTo(t, d, 90).ID.Offset)
 	expect(30, 30, 90)
-	if _, _, err := d.ReadCheckpoint(nil, downloaded, 0, 10); err != nil {
-		t.Fatal(err)
-	}
-	early = append(early, compactTo(t, d, 120).ID.Offset)
-	expect(90, 90, 120)
+	early = nil
+	expect(90, 90)
 }
 
 // A checkpoint that a peer keeps reading is kept, with the log after it, while the newer ones before
