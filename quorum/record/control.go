@@ -49,6 +49,9 @@ type Control struct {
 	// compaction leaves make it impossible to check them against the previous batch.
 	Sum    uint32
 	Summed bool
+	// TombstonesFrom may be set in a SnapshotFooter that has a Sum. No tombstone from this offset on has expired. It is stored in a
+	// tagged field that Kafka and earlier releases ignore.
+	TombstonesFrom *int64
 
 	// Epoch is set in the LeaderChange that starts an epoch, and is 0 if absent. It repeats the epoch from
 	// the batch's header, which the CRC does not cover, in a place that the CRC does cover. It is stored
@@ -64,6 +67,9 @@ const sumTag = 4096
 
 // epochTag is the tag of the LeaderChange field that holds Epoch.
 const epochTag = 4098
+
+// tombstonesTag is the tag of the SnapshotFooter field that holds TombstonesFrom.
+const tombstonesTag = 4099
 
 // EncodeControl encodes one or more control records as a batch, as Kafka does. All get the same
 // timestamp (milliseconds since 1970).
@@ -192,6 +198,10 @@ func decodeControl(r Record) (Control, error) {
 	case TypeSnapshotHeader:
 		c.LastContainedLogTimestamp = f.int64()
 	case TypeSnapshotFooter:
+		tags := f // read from a copy, because the tagged fields are read again below
+		if value := tags.tagged(tombstonesTag); len(value) == 8 {
+			c.TombstonesFrom = new(int64(binary.BigEndian.Uint64(value)))
+		}
 		if value := f.tagged(sumTag); len(value) == 4 {
 			c.Sum, c.Summed = binary.BigEndian.Uint32(value), true
 		}
@@ -262,10 +272,21 @@ func appendControl(p []byte, c Control) []byte {
 			p = be.AppendUint64(p, uint64(c.LastContainedLogTimestamp))
 		}
 		if c.Summed {
-			return appendTagged(p, sumTag, be.AppendUint32(nil, c.Sum))
+			return appendFooterTags(p, c)
 		}
 	}
 	return appendGroupsTag(p, c)
+}
+
+// appendFooterTags writes the tagged fields of a SnapshotFooter that has a Sum.
+func appendFooterTags(p []byte, c Control) []byte {
+	sum := binary.BigEndian.AppendUint32(nil, c.Sum)
+	if c.TombstonesFrom == nil {
+		return appendTagged(p, sumTag, sum)
+	}
+	const count = 2
+	p = appendTag(append(p, count), sumTag, sum)
+	return appendTag(p, tombstonesTag, binary.BigEndian.AppendUint64(nil, uint64(*c.TombstonesFrom)))
 }
 
 // appendLen writes the length of a compact array or string.

@@ -120,8 +120,13 @@ func (f *fields) tagged(number uint64) (value []byte) {
 	return value
 }
 
-// appendTagged writes one tagged field.
+// appendTagged writes a list of one tagged field.
 func appendTagged(p []byte, number uint64, value []byte) []byte {
-	p = binary.AppendUvarint(append(p, 1), number)
+	return appendTag(append(p, 1), number, value)
+}
+
+// appendTag writes a tagged field of a list whose length has been written.
+func appendTag(p []byte, number uint64, value []byte) []byte {
+	p = binary.AppendUvarint(p, number)
 	return append(binary.AppendUvarint(p, uint64(len(value))), value...)
 }

@@ -82,7 +82,7 @@ type checkpoint struct {
 	// sum is the CRC-32C of the whole file. During validation, it covers only the batches seen so far.
 	sum      uint32
 	controls []raft.ControlRecord // the KRaftVersion and Voters records in the file
-	// tombstonesFrom is Compacted.TombstonesFrom if this process has created the checkpoint. The file does not have it.
+	// tombstonesFrom is Compacted.TombstonesFrom, from the footer. Releases before 0.8.0 do not write it.
 	tombstonesFrom *int64
 
 	// The fields below decide when the checkpoint is deleted. They are guarded by checkpoints.mu.
@@ -226,6 +226,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	}
 	last := controls[len(controls)-1]
 	i.footer, i.endSum = last.Type == record.TypeSnapshotFooter, i.sum
+	i.tombstonesFrom = last.TombstonesFrom
 	switch {
 	case last.Summed && last.Sum != i.sum:
 		return bad("CRC of the preceding batches is %08x, the SnapshotFooter says %08x", i.sum, last.Sum)

@@ -37,6 +37,22 @@ func TestNothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	}
 }
 
+// Otherwise every Table that is behind the checkpoint would have to load again at a member that has restarted.
+func TestCheckpointTellsAfterARestartThatNoTombstoneHasExpired(t *testing.T) {
+	fsys := formatted(t)
+	d := filled(t, fsys, 40)
+	compactTo(t, d, 60)
+	mustClose(t, d)
+	d, err := storage.Open(fsys, dataDir, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Abandon()
+	if got, want := d.Compacted(), (storage.Compacted{End: 60, TombstonesFrom: 0}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestEarlyCheckpointsChangeNoRetention(t *testing.T) {
 	d := filled(t, formatted(t), 40)
 	defer d.Abandon()

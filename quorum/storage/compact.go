@@ -129,7 +129,6 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	if err := c.d.Log.persistCommitted(c.id.Offset); err != nil {
 		return CheckpointInfo{}, err
 	}
-	w.seen.tombstonesFrom = new(c.tombstonesFrom)
 	if err := p.finish(&w.seen.checkpoint); err != nil {
 		return CheckpointInfo{}, err
 	}
@@ -324,7 +323,7 @@ func (c *Compaction) write(w *compactWriter) error {
 	if err != nil {
 		return err
 	}
-	foot := record.Control{Type: record.TypeSnapshotFooter, Sum: w.seen.sum, Summed: true}
+	foot := record.Control{Type: record.TypeSnapshotFooter, Sum: w.seen.sum, Summed: true, TombstonesFrom: new(c.tombstonesFrom)}
 	if err := w.add(record.EncodeControls(c.id.Offset, c.id.Epoch, c.timestamp, foot)); err != nil {
 		return err
 	}
