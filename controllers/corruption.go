@@ -37,6 +37,7 @@ func (r *MetadataQuorumReconciler) announceCorruption(s *scope) {
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventDiskCorrupt, actionObserve,
 			"%s found corrupt data on its disk: %s", plan.PodName(s.mq.Name, m.NodeID), c.Message)
 		recent := slices.DeleteFunc(slices.Clone(known), func(k corruption) bool { return s.obs.Now.Sub(time.Unix(0, k.at)) > corruptionIsNews })
-		r.quorums.update(s.mq, func(q *quorumState) { q.corruptions = append(recent, found) })
+		recent = append(recent, found)
+		r.quorums.update(s.mq, func(q *quorumState) { q.corruptions = recent })
 	}
 }
