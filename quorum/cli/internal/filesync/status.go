@@ -35,5 +35,5 @@ func (s Status) Lacks(wanted keyfiles.Origin) error {
 	case s.ClusterID != wanted.ClusterID:
 		return fmt.Errorf("its files are from cluster %s", s.ClusterID)
 	}
-	return fmt.Errorf("its files are at offset %d of %d", s.Offset, wanted.Offset)
+	return fmt.Errorf("its files, or the last reload that its program has accepted, are at offset %d of %d", s.Offset, wanted.Offset)
 }
