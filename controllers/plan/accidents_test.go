@@ -224,14 +224,16 @@ var advice = []struct {
 		a.deleteNode(match[1])
 		return true
 	}},
-	{regexp.MustCompile(`kubectl (?:uncordon ([\w-]+)|taint node (\S+) \S+-(?:[ .,)]|$))|on node ([\w-]+), which the podTemplate excludes`),
+	{
+		regexp.MustCompile(`kubectl (?:uncordon ([\w-]+)|taint node (\S+) \S+-(?:[ .,)]|$))|on node ([\w-]+), which the podTemplate excludes`),
 		func(a *accident, match []string) bool {
 			node := strings.Join(match[1:], "")
 			if !a.off[node] {
 				a.changeNode(node, func(n *PinnedNode) { *n = PinnedNode{} })
 			}
 			return !a.off[node]
-		}},
+		},
+	},
 	{regexp.MustCompile(deleteCommand.String() + `( && kubectl delete pod)?`), func(a *accident, match []string) bool {
 		a.followAdvice(match[0])
 		return true
