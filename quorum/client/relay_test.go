@@ -93,7 +93,7 @@ func (c *serviceConn) Read(p []byte) (int, error) {
 }
 
 // usage returns the connections that were opened at a member, and the bytes that came from it.
-func (s *service) usage(m *memquorum.Member) (connections, bytes int) {
+func (s *service) usage(m *memquorum.Member) (connections, received int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.opened[m], s.received[m]
