@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
@@ -89,7 +90,7 @@ func (e etcd) handOver(ctx context.Context, _ *cluster, leader, successor *membe
 	return ask(ctx, http.MethodPost, leader.Admin+"/v3/maintenance/transfer-leadership", fmt.Sprintf(`{"targetID":%q}`, s.Header.MemberID), nil)
 }
 
-func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
+func (e etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 	endpoints := []string{leader.Client} // a follower would have to forward each put
 	if w.faults {
 		endpoints = c.clientAddresses(leader)
@@ -99,7 +100,15 @@ func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 	eager := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: retryBackoff, Multiplier: 2, MaxDelay: faultAttemptMax}, MinConnectTimeout: 20 * time.Second,
 	})
-	kv, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager}})
+	config := clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager}}
+	if e.tls {
+		user, err := quorumclient.Load(adminProperties(c))
+		if err != nil {
+			return nil, err
+		}
+		config.TLS = user.Security.TLS
+	}
+	kv, err := clientv3.New(config)
 	return etcdClient{kv}, err
 }
 

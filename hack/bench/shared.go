@@ -76,6 +76,7 @@ func sharedScenarios() []scenario {
 		}},
 		// Each second, one request ends with a write of the table's own prefix, and at most one with its wait.
 		{"shared=watch", "start of a write to a table or watcher", kinds, watchBesideOthers, append(delivery, show(pollRate, atMost(2, cell{})))},
+		rewritesScenario(),
 	}
 }
 
@@ -344,6 +345,14 @@ func (p watchPoint) measure(ctx context.Context, c *cluster, leader *member, f f
 // traffic counts what tables send and receive.
 type traffic struct{ requests, received atomic.Int64 }
 
+func (t *traffic) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return countedConn{conn, t}, nil
+}
+
 type countedConn struct {
 	net.Conn
 	counted *traffic
@@ -362,13 +371,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 
 // openPrefix opens a table with a client of its own.
 func openPrefix(ctx context.Context, c *cluster, leader *member, prefix string, counted *traffic) (*quorumclient.Table, error) {
-	own := &quorumclient.Client{Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
-		conn, err := dial(ctx, address)
-		if err != nil {
-			return nil, err
-		}
-		return countedConn{conn, counted}, nil
-	}}
+	own := &quorumclient.Client{Dial: counted.dial}
 	return own.OpenTable(ctx, c.clientAddresses(leader), quorumclient.TableOptions{Prefix: prefix})
 }
 
