@@ -200,7 +200,7 @@ func describeStep(s Step) string {
 
 // describeValue is like %+v, but follows pointers. It omits empty fields, and the preconditions that the model numbers.
 func describeValue(v reflect.Value) string {
-	if t, ok := v.Interface().(time.Time); ok {
+	if t, ok := reflect.TypeAssert[time.Time](v); ok {
 		return t.Format(time.TimeOnly)
 	}
 	var parts []string
