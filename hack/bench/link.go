@@ -52,12 +52,18 @@ func linkScenarios() []scenario {
 	both := []kind{etcdKind, oursKind}
 	free := []row{show(allElections, atMost(0, cell{})), show(arrivalTime)}
 	return []scenario{
-		{"link=near100", "100 KiB to 100 Tables 10 ms away", both,
-			onLink(setUpMbit, freeFanOut{tables: 100, bytes: 100 << 10, line: netlab.Line{RoundTrip: 10 * time.Millisecond}}.measure), free},
-		{"link=far150", "100 KiB to 150 Tables 40 ms away", both,
-			onLink(setUpMbit, freeFanOut{tables: 150, bytes: 100 << 10, line: netlab.Line{RoundTrip: 40 * time.Millisecond}}.measure), free},
-		{"link=slow80", "500 KiB to 80 Tables at 5 Mbit/s", both,
-			onLink(setUpMbit, freeFanOut{tables: 80, bytes: 500 << 10, line: netlab.Line{ConnectionMbit: 5}}.measure), free},
+		{
+			"link=near100", "100 KiB to 100 Tables 10 ms away", both,
+			onLink(setUpMbit, freeFanOut{tables: 100, bytes: 100 << 10, line: netlab.Line{RoundTrip: 10 * time.Millisecond}}.measure), free,
+		},
+		{
+			"link=far150", "100 KiB to 150 Tables 40 ms away", both,
+			onLink(setUpMbit, freeFanOut{tables: 150, bytes: 100 << 10, line: netlab.Line{RoundTrip: 40 * time.Millisecond}}.measure), free,
+		},
+		{
+			"link=slow80", "500 KiB to 80 Tables at 5 Mbit/s", both,
+			onLink(setUpMbit, freeFanOut{tables: 80, bytes: 500 << 10, line: netlab.Line{ConnectionMbit: 5}}.measure), free,
+		},
 		{"link=observers10", "10 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(10)), observers},
 		{"link=observers30", "30 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(30)), observers},
 		{"link=tables30", "30 Tables, 20 Mbit/s", both, onLink(linkMbit, fanOut{tables: 30}.measure), tables},

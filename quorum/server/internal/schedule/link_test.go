@@ -119,7 +119,7 @@ func TestCPULimitDoesNotHoldSlowReceiversBack(t *testing.T) {
 			return 1000 * megabyte
 		}}
 		n.queue(100, megabyte/5, megabyte)
-		alone := 200 * time.Millisecond * (100 * time.Millisecond / runs)
+		alone := time.Duration(float64(200*time.Millisecond) * 0.1 / runs.Seconds())
 		if took := n.runUntil(func() bool { return len(n.waiting)+len(n.running) == 0 }); took > alone*3/2+time.Second {
 			t.Errorf("running for %v in each period, the receivers needed %v, and one alone %v", runs, took, alone)
 		}
