@@ -404,8 +404,10 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, timeOf(r.LastLeaderChange)
 	m.HandoffFailures = r.HandoffFailures
 	m.HibernatedRevision = r.HibernatedRevision
-	m.TriedRevisions = r.TriedRevisions
-	m.Leaderless = plan.Leaderless{Since: timeOf(r.LeaderlessSince), Restarted: r.RestartedWithoutLeader}
+	if l := r.Leaderless; l != nil {
+		m.TriedRevisions = l.TriedRevisions
+		m.Leaderless = plan.Leaderless{Since: timeOf(l.Since), Restarted: l.Restarted}
+	}
 	m.Update = plan.ReadUpdate(r)
 	if h := r.LastHandoff; h != nil {
 		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
@@ -445,9 +447,8 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
 	next.LastLeaderChange = timePointer(m.LastLeaderChange)
 	next.HibernatedRevision = m.HibernatedRevision
-	next.TriedRevisions = m.TriedRevisions
 	leaderless := m.Leaderless.After(o, s.results)
-	next.LeaderlessSince, next.RestartedWithoutLeader = timePointer(leaderless.Since), leaderless.Restarted
+	next.Leaderless = &v1alpha1.LeaderlessStatus{TriedRevisions: m.TriedRevisions, Since: timePointer(leaderless.Since), Restarted: leaderless.Restarted}
 	m.Update.Write(next)
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false

@@ -408,24 +408,31 @@ type RolloutStatus struct {
 	// HandBackSucceeded is true if that handoff has succeeded. The operator then repeats it if necessary.
 	// +optional
 	HandBackSucceeded bool `json:"handBackSucceeded,omitempty"`
-	// TriedRevisions are the stored revisions that a member has had while there was a leader. Without a leader, the
-	// operator restarts no voter for one of them, except in a revert.
+	// Leaderless is what the operator needs to apply a corrected spec while there is no leader.
 	// +optional
-	// +listType=atomic
-	TriedRevisions []string `json:"triedRevisions,omitempty"`
-	// LeaderlessSince is the time since which the operator has seen neither a confirmed leader nor a ready voter.
-	// +optional
-	LeaderlessSince *metav1.Time `json:"leaderlessSince,omitempty"`
-	// RestartedWithoutLeader are the node IDs of the voters that the operator has restarted for the target revision since then.
-	// +optional
-	// +listType=atomic
-	RestartedWithoutLeader []int32 `json:"restartedWithoutLeader,omitempty"`
+	Leaderless *LeaderlessStatus `json:"leaderless,omitempty"`
 	// HibernatedRevision is the revision that ran before a hibernation. All members but one resume with it.
 	// +optional
 	HibernatedRevision string `json:"hibernatedRevision,omitempty"`
 	// LastHandoff is the most recently finished handoff, whether or not the operator requested it.
 	// +optional
 	LastHandoff *HandoffStatus `json:"lastHandoff,omitempty"`
+}
+
+// LeaderlessStatus limits which voters the operator restarts while there is no leader.
+type LeaderlessStatus struct {
+	// TriedRevisions are the stored revisions that a member has had while there was a leader. Without a leader, the
+	// operator restarts no voter for one of them, except in a revert.
+	// +optional
+	// +listType=atomic
+	TriedRevisions []string `json:"triedRevisions,omitempty"`
+	// Since is the time since which the operator has seen neither a confirmed leader nor a ready voter. It is absent while there is a leader.
+	// +optional
+	Since *metav1.Time `json:"since,omitempty"`
+	// Restarted are the node IDs of the voters that the operator has restarted for the target revision since then.
+	// +optional
+	// +listType=atomic
+	Restarted []int32 `json:"restarted,omitempty"`
 }
 
 // HandoffOutcome is the result of a handoff.
