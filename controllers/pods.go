@@ -48,7 +48,8 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 	if c := podCondition(pod, corev1.PodReady); c != nil && !p.Ready {
 		p.UnreadySince = c.LastTransitionTime.Time
 	}
-	p.Silent = p.Running && !p.Ready && silent(pod)
+	p.NodeSilent = p.Running && !p.Ready && silent(pod)
+	p.Silent = p.NodeSilent
 	if g := pod.Spec.TerminationGracePeriodSeconds; g != nil {
 		p.Grace = time.Duration(*g) * time.Second
 	}

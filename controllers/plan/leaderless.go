@@ -235,6 +235,8 @@ func unfitToRestart(o Observation, m member) string {
 	switch {
 	case !m.pod.mayServe() || !o.responds(m):
 		return "it does not respond"
+	case m.pod.NodeSilent:
+		return "its node does not respond, so the Pod could not be replaced"
 	case !o.diskThere(m):
 		return "it has lost its disk"
 	case m.claim.Deleting:
@@ -287,6 +289,8 @@ func longWithoutLeader(o Observation, symptom Finding) Finding {
 	running := voters[slices.IndexFunc(voters, func(m member) bool { return m.pod.mayServe() })]
 	next := "If the cause is in the spec, correct it: the operator then restarts the voters without a leader"
 	switch {
+	case leaderlessFor(o, o.responds) > 0 && o.View == nil:
+		next = "The operator restarts none of them, because none says that it is a voter. Their disks may have been emptied"
 	case leaderlessFor(o, o.responds) == 0 || unreachableLeader(o).Cause() != Absent:
 		next = "The operator restarts no voter while it cannot reach enough of them on port 8080"
 	case len(outdatedVoters(o)) > 0:

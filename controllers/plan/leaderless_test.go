@@ -77,6 +77,7 @@ func TestRestartWithoutALeader(t *testing.T) {
 		"or the previous one":                          restarts(2, triedBefore, func(o *Observation) { o.Memory.Update.PreviousRevision = newRevision }),
 		"nor one that fails on an observer":            nothing(corrected(time.Minute, 1000), crashed("", 1000)),
 		"a voter that does not respond is skipped":     restarts(1, unanswering(2)),
+		"and one whose node is silent":                 restarts(1, pods(func(p *Pod) { p.NodeSilent = true }, 2)),
 		"and one whose PVC is being deleted":           restarts(1, deletingClaim(2)),
 		"and one whose disk is on a cordoned node":     restarts(1, cordoned(2)),
 		"or a tainted one":                             restarts(1, pinned(PinnedNode{Name: "n", Taint: "batch:NoSchedule"})),
@@ -108,6 +109,7 @@ func TestALongOutageStallsAndNamesTheNextStep(t *testing.T) {
 		"revert the spec, or correct it again":    separated(leaderlessSince(11*time.Minute), triedBefore),
 		"A majority of the voters is up to date":  separated(leaderlessSince(time.Hour), corrected(11*time.Minute, 1, 2)),
 		"restarts no voter while it cannot reach": separated(leaderlessSince(11*time.Minute), noView, unanswering(0, 1, 2)),
+		"Their disks may have been emptied":       separated(leaderlessSince(11*time.Minute), noView),
 		"where a new Pod could not be scheduled":  separated(leaderlessSince(11*time.Minute), cordoned(0, 1, 2)),
 		"while the QuorumRecovery back exists":    separated(leaderlessSince(11*time.Minute), requested("")),
 	} {

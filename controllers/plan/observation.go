@@ -265,7 +265,9 @@ type Pod struct {
 	UnreadySince time.Time
 	// Silent is true if the Pod's node is unreachable, so that its status is stale, and the member does
 	// not respond either.
-	Silent      bool
+	Silent bool
+	// NodeSilent is true if the node is unreachable, whether or not the member responds.
+	NodeSilent  bool
 	Terminating bool
 	Evicted     bool // the Eviction API has accepted its eviction
 	// TerminatingSince is when the deletion was requested: the deletion timestamp minus the grace period.
