@@ -43,22 +43,25 @@ func (qs *queues) next(eligible func(*waiter) bool) *waiter {
 	return nil
 }
 
-// serve removes a waiter that gets its turn. A class owes nothing for bytes that the other one did not wait for.
+// serve removes a waiter that gets its turn. A class owes nothing for bytes that the other one did not wait for. It never owes more
+// than this response, because the other one may be waiting only for CPU time.
 func (qs *queues) serve(w *waiter) {
-	q := &qs.of[w.class]
-	q.served += int64(w.size/len(q.waiting)) + 1
+	q, size := &qs.of[w.class], int64(w.size)
+	q.served += size/int64(len(q.waiting)) + 1
 	q.remove(w)
 	if w.class == replicas {
-		qs.lead += int64(w.size)
-		if len(qs.of[consumers].waiting) == 0 {
-			qs.lead = min(qs.lead, 0)
-		}
-		return
+		qs.lead = min(qs.lead+size, qs.of[consumers].mostOwed(size))
+	} else {
+		qs.lead = max(qs.lead-size, -qs.of[replicas].mostOwed(size))
 	}
-	qs.lead -= int64(w.size)
-	if len(qs.of[replicas].waiting) == 0 {
-		qs.lead = max(qs.lead, 0)
+}
+
+// mostOwed returns the most that the other class can owe to this one after a response of that size.
+func (q *queue) mostOwed(size int64) int64 {
+	if len(q.waiting) == 0 {
+		return 0
 	}
+	return size
 }
 
 // queue holds the waiters of one class. It is a fair queue: they go in the order in which they would finish if they shared the

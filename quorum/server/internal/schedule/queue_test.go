@@ -96,3 +96,22 @@ func TestReconnectingReceiversGetTheSameShareAsOthers(t *testing.T) {
 		t.Errorf("%d vacancies remain", left)
 	}
 }
+
+func TestReplicasOweNothingForConsumersThatLackedCPUTime(t *testing.T) {
+	var qs queues
+	newWaiter := func(c class) *waiter {
+		return &waiter{receiver: receiver{class: c, kept: new(atomic.Int64)}, size: 1 << 20}
+	}
+	for range 10 {
+		qs.join(0, newWaiter(consumers))
+	}
+	for range 100 {
+		qs.join(0, newWaiter(replicas))
+		qs.serve(qs.next(func(w *waiter) bool { return w.class == replicas }))
+	}
+	qs.join(0, newWaiter(replicas))
+	qs.serve(qs.next(anyWaiter))
+	if qs.next(anyWaiter).class != replicas {
+		t.Error("the consumers got two turns in a row while a replica waited")
+	}
+}
