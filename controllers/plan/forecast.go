@@ -7,6 +7,10 @@ import (
 
 // This file predicts what a spec will do. It runs Next again and again on a simulated cluster (forecast_cluster.go),
 // so it has no rules of its own that could differ from the operator's.
+//
+// The simulation assumes that new Pods start, and that broken ones stay broken until they are replaced. A member that is added
+// during a rolling update may start with the previous revision, and then restarts once. That depends on how fast other Pods start
+// and stop, so the forecast can be wrong about it.
 
 // Forecast is what the operator will do until the spec is in effect, provided that nothing else fails.
 type Forecast struct {
