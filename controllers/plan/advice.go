@@ -129,7 +129,7 @@ func (o Observation) foreignDataAdvice(p *FormatPod) string {
 		return ""
 	}
 	return fmt.Sprintf(". The volume is unchanged. To bring back that cluster, run %s "+
-		`("Bring back a quorum from its volumes" in docs/backup.md). Otherwise the PVC needs another volume. %s`,
+		`("Bring back a quorum from its volumes" in docs/disasters.md). Otherwise the PVC needs another volume. %s`,
 		o.adoptCommand(), o.howToReplace(c))
 }
 

@@ -132,7 +132,7 @@ func (o Observation) howToSave(s Survivor) string {
 	keep := shellquote.Command("is parked. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
 	if c.Deleting {
 		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to " +
-			"Retain; docs/backup.md has all steps"
+			"Retain; docs/disasters.md has all steps"
 	}
 	return fmt.Sprintf("member %s may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", o.podName(s.NodeID),
 		s.End, c.Name, keep, o.pod(s.NodeID).Name)
