@@ -31,7 +31,7 @@ func starting(running int, leader bool, age time.Duration) troubleChange {
 }
 
 func TestANormalFirstStartShowsNoFailure(t *testing.T) {
-	manual, err := os.ReadFile("../docs/troubleshooting.md")
+	manual, err := os.ReadFile("../docs/events.md")
 	if err != nil {
 		t.Fatal(err)
 	}

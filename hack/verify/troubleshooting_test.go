@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -12,15 +11,12 @@ import (
 	"testing"
 )
 
-// The troubleshooting page must explain exactly the reasons, error codes and events that the code can
-// report.
+// The troubleshooting page and the page of events must together explain exactly the reasons, error codes and
+// events that the code can report.
 func TestTroubleshootingExplainsAllThatUsersAreTold(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := fileText(t, "docs/troubleshooting.md") + fileText(t, "docs/events.md")
 	explained := make(map[string]bool) // first cells of the tables: `a`, or several of them
-	for row := range strings.Lines(string(text)) {
+	for row := range strings.Lines(text) {
 		cells := strings.Split(row, "|")
 		if len(cells) < 4 {
 			continue
@@ -55,12 +51,12 @@ func TestTroubleshootingExplainsAllThatUsersAreTold(t *testing.T) {
 	}
 	for word, file := range said {
 		if !explained[word] {
-			t.Errorf("docs/troubleshooting.md does not explain %s of %s: add a row that says what it means and what to do", word, file)
+			t.Errorf("neither docs/troubleshooting.md nor docs/events.md explains %s of %s: add a row that says what it means and what to do", word, file)
 		}
 	}
 	for word := range explained {
 		if said[word] == "" {
-			t.Errorf("docs/troubleshooting.md explains %s, which the operator never says", word)
+			t.Errorf("docs/troubleshooting.md or docs/events.md explains %s, which the operator never says", word)
 		}
 	}
 }
