@@ -1,4 +1,4 @@
-// Keeps a map of the current values in the background, and increments a counter by conditional writes. See ../table.md.
+// Keeps a map of the current values in the background, and increments a counter by conditional writes. See ../other-languages.md.
 //
 //   npm install kafkajs
 //   quorum dev --port-base 9092    # in another terminal

@@ -65,8 +65,9 @@ type TableOptions struct {
 	KeepValue func(key string) bool
 	// MaxBytes, if not 0, limits the memory for those values. While they are larger together, some entries have Omitted
 	// instead of Value. Once they fit again, the table reloads them. The keys have a separate limit of the same size, at
-	// which the table fails with ErrTooManyKeys. Both limits apply to the current state, and not to the log's history or to
-	// half a transaction. So the table may exceed them by one batch for a moment.
+	// which the table fails with ErrTooManyKeys. Each key counts with its length plus 128 bytes. Both limits apply to the
+	// current state, and not to the log's history or to half a transaction. So the table may exceed them by one batch for
+	// a moment.
 	MaxBytes int
 }
 

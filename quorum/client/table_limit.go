@@ -14,7 +14,8 @@ import (
 // ErrTooManyKeys means that the keys alone exceed TableOptions.MaxBytes. Keys that have been deleted do not count.
 var ErrTooManyKeys = errors.New("too many keys")
 
-// keyOverhead is the memory of an entry without its key and value.
+// keyOverhead is what the limit for keys charges for an entry besides its key. BenchmarkKeyOverhead measures about 75 bytes of live
+// heap. The comment of TableOptions.MaxBytes and docs/table.md state this value.
 const keyOverhead = 128
 
 // Omitted describes a value that a table does not hold. See TableOptions.KeepValue and MaxBytes.

@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// The record headers of a conditional write. docs/table.md describes them for users.
+// The record headers of a conditional write. docs/other-languages.md describes them for users.
 const (
 	// IfUnchangedSince is the header whose value is an offset in decimal. The leader appends the record's
 	// batch only if no record with the same key has that offset or a higher one.

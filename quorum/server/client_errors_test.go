@@ -68,7 +68,7 @@ var clientErrors = []struct {
 	{"Produce", "INVALID_PRODUCER_EPOCH", false, "ffffffr", "The producer ID has a newer epoch."},
 	{"Produce", "MESSAGE_TOO_LARGE", false, "fffffff", "The batch exceeds `message.max.bytes`. Java and kafka-python first split it."},
 	{"Produce", "INVALID_RECORD", false, "fffffff", "A record has no key, a condition header is invalid, or the batch has an [unaccepted form](kafka-compatibility.md#accepted-batches)."},
-	{"Produce", "POLICY_VIOLATION", false, "fffffff", "The condition of a [conditional write](table.md#in-other-languages) does not hold."},
+	{"Produce", "POLICY_VIOLATION", false, "fffffff", "The condition of a [conditional write](other-languages.md#write-conditionally) does not hold."},
 	{"Produce", "INVALID_REQUEST", false, "fffffff", "The producer uses transactions."},
 	{"Produce", "INVALID_REQUIRED_ACKS", false, "fffffff", "`acks` is not all, 1 or 0."},
 	{"Produce", "UNSUPPORTED_COMPRESSION_TYPE", false, "fffffff", "The codec is unknown."},
