@@ -32,7 +32,7 @@ const (
 )
 
 // TestSilence measures how long each client pauses when a member's machine goes silent, with the client's defaults and with the
-// settings in docs/clients.md. It prints the table of that page.
+// settings in docs/clients.md. It prints the figures for the table in README.md.
 func TestSilence(t *testing.T) {
 	if *silence == "" {
 		t.Skip("it waits for long timeouts: run make interop-silence")
