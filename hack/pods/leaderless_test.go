@@ -53,6 +53,10 @@ func (s *suite) formWith(ctx context.Context, spec string) (string, error) {
 	if _, err := s.Settled(ctx, 3*time.Minute); err != nil {
 		return "", err
 	}
+	return s.startClient(ctx)
+}
+
+func (s *suite) startClient(ctx context.Context) (string, error) {
 	connection, err := s.Login(ctx)
 	if err != nil {
 		return "", err

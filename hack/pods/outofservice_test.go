@@ -25,7 +25,13 @@ func TestOutOfService(t *testing.T) {
 	onPods(t, func(s *suite) {
 		s.Name = "orders"
 		s.step("install the operator", s.Install)
-		s.step("a quorum forms", func(ctx context.Context) (string, error) { return s.formWith(ctx, "{rollout: {minReadySeconds: 1}}") })
+		defer func() { _ = s.Kubectl(t.Context(), "delete", "storageclass", "pinned", "--ignore-not-found") }() // the cluster may be kept
+		s.step("a quorum forms on local disks", func(ctx context.Context) (string, error) {
+			if err := s.apply(ctx, localDisks); err != nil {
+				return "", err
+			}
+			return s.formWith(ctx, "{rollout: {minReadySeconds: 1}}")
+		})
 		s.step("a voter's node dies, and the user follows the messages", s.replaceDeadVoter)
 		s.step("read everything back", s.ReadBack)
 	})

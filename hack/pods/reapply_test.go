@@ -26,6 +26,8 @@ func TestAppliedAgain(t *testing.T) {
 		})
 		s.step("it is paused, set to Retain, and deleted", s.retainWhilePaused)
 		s.step("its first manifest is applied again", func(ctx context.Context) (string, error) { return s.applyAgain(ctx, spec) })
+		s.step("a client appends with the retained password", s.startClient)
+		s.step("read everything back", s.ReadBack)
 	})
 }
 
