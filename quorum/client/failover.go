@@ -73,7 +73,7 @@ func (s *session) probeMayDial() bool {
 	return s.stall() == silentMember || time.Since(s.confirmedAt) > keepIdleFor
 }
 
-// abortIfReplaced closes the connections to a member that has an overdue request and does not lead. The caller holds mu.
+// abortIfReplaced closes the connections to a member that does not lead, if it has left a request or a dial unanswered. The caller holds mu.
 func (s *session) abortIfReplaced(m *member, elected bool) {
 	if m.address == s.known.leader {
 		// Before its election, the member may have forwarded a request to the old leader, and still be waiting for the response.
@@ -84,7 +84,8 @@ func (s *session) abortIfReplaced(m *member, elected bool) {
 		}
 		return
 	}
-	if m.overdue == 0 {
+	dialOverdue, accepted := m.openingState()
+	if m.overdue == 0 && (!dialOverdue || accepted) {
 		return
 	}
 	m.budget.silent = true

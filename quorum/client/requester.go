@@ -94,6 +94,7 @@ func (q *requester) retry(ctx context.Context, attempt func() error) error {
 			return ErrClosed
 		default:
 		}
+		epoch := q.session.topology().epoch
 		err := attempt()
 		if err == nil {
 			q.session.succeeded()
@@ -104,6 +105,9 @@ func (q *requester) retry(ctx context.Context, attempt func() error) error {
 		}
 		if !expired(ctx) {
 			last = err
+		}
+		if known := q.session.topology(); known.leader != "" && known.epoch > epoch {
+			began = time.Now() // the wait for the old leader says nothing about the new one
 		}
 		if !sleep.For(ctx, backoff(began)) {
 			return q.interrupted(ctx, last)
