@@ -14,6 +14,9 @@ type watchable interface {
 }
 
 func (q quorum) watch(ctx context.Context, c *cluster, leader *member) (reading, error) {
+	if q.tables {
+		return q.watchPrefixes(c, leader, 1, &traffic{}), nil
+	}
 	s, err := q.state(ctx, leader)
 	if q.bare {
 		return fetching(c, leader, s.Committed, math.MaxInt64), err
@@ -24,33 +27,40 @@ func (q quorum) watch(ctx context.Context, c *cluster, leader *member) (reading,
 // fanoutScenarios measure many readers and one slow writer, on default limits.
 func fanoutScenarios() []scenario {
 	belowEtcd := atMost(1, cell{entrant: string(etcdKind)})
-	point := func(readers, perSecond, observers int, leader, perReader, eachCPU []goal) scenario {
+	point := func(readers, perSecond int, leader, perReader, eachCPU []goal) scenario {
 		return scenario{
 			fmt.Sprintf("fanout=%d", readers), fmt.Sprintf("%d readers, %d writes/s", readers, perSecond),
-			[]kind{etcdKind, natsKind, oursKind, bareKind},
-			fanout(readers, perSecond, observers),
+			[]kind{etcdKind, natsKind, oursKind, tablesKind, bareKind},
+			fanout(readers, perSecond),
 			[]row{
-				show(deliveryP50, belowEtcd), show(deliveryP99, belowEtcd), show(p99), show(leaderCPU, leader...), show(readerCPU, eachCPU...),
-				show(cpu), show(clientCPU), show(memory), show(observerMemory), show(readerMemory, perReader...),
+				show(deliveryP50, belowEtcd), show(deliveryP99, belowEtcd), show(deliveryAll), show(p99), show(leaderCPU, leader...),
+				show(readerCPU, eachCPU...), show(cpu), show(clientCPU), show(memory), show(observerMemory), show(readerMemory, perReader...),
 			},
 		}
 	}
 	small, cheap := []goal{atMost(64, cell{})}, []goal{atMost(40, cell{})}
 	return []scenario{
-		point(10, 10, 2, nil, nil, nil),
-		point(100, 10, 2, nil, nil, nil),
-		point(1000, 10, 2, []goal{atMost(1.2, cell{scenario: "fanout=10"})}, small, cheap),
-		point(5000, 1, 1, nil, small, nil),
+		point(10, 10, nil, nil, nil),
+		point(100, 10, nil, nil, nil),
+		point(1000, 10, []goal{atMost(1.2, cell{scenario: "fanout=10"})}, small, cheap),
+		point(5000, 1, nil, small, nil),
 	}
 }
 
-// fanout uses observers only for ours. The watchers of etcd and NATS are spread over their three members.
-func fanout(readers, perSecond, observers int) measurement {
+// fanout uses two observers, only for ours. The watchers of etcd and NATS are spread over their three members.
+func fanout(readers, perSecond int) measurement {
 	return func(ctx context.Context, c *cluster) (figures, error) {
 		s := stage{workload: usual(1, 1)}
 		s.workload.interval = time.Second / time.Duration(perSecond)
-		if _, ours := c.system.(quorum); ours {
-			s.observers = observers
+		q, ours := c.system.(quorum)
+		if ours {
+			s.observers = 2
+		}
+		if q.tables {
+			s.workload.prefixes = 1
+			if readers >= 1000 { // the handshakes of fewer do not show
+				s.workload.settle = 8 * time.Second // until the Tables have opened their standby connections
+			}
 		}
 		return s.then(func(ctx context.Context, l *load) (figures, error) {
 			serving := c.members

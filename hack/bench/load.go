@@ -29,6 +29,7 @@ type workload struct {
 	prefixes         int           // the keys take turns among so many of appPrefix; 0: they are bare numbers
 	codec            string        // of franz-go's producer; empty: none
 	interval         time.Duration // between the starts of a writer's appends; 0: none
+	settle           time.Duration // added to the warm-up
 	total            int64         // the writers stop after this many values; 0: no limit
 	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
 	tables           bool          // the system ours writes with client.Table instead of franz-go
@@ -183,7 +184,7 @@ func (l *load) acknowledged() []span {
 
 func (l *load) warmUp(ctx context.Context) error {
 	err := await(ctx, "an append of each writer", func() bool { return l.served.Load() == int64(l.writers) })
-	pause(ctx, l.cluster.options.duration/5)
+	pause(ctx, l.settle+l.cluster.options.duration/5)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -22,6 +23,7 @@ type options struct {
 	scenarios, systems  string
 	rounds              int
 	duration            time.Duration
+	deadline, stopAfter time.Duration
 	joinMB, replayMB    int
 	tableKeys, sharedMB int
 	quorums, properties []string
@@ -30,6 +32,7 @@ type options struct {
 	hashicorpBatch      int
 	congestion          string
 	dir, out            string
+	appendOut, crash    bool
 	verbose             bool
 }
 
@@ -53,9 +56,12 @@ func parseFlags() *options {
 	}
 	flag.StringVar(&o.scenarios, "scenarios", "peers", "scenarios to measure, separated by commas: "+scenarioNames())
 	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, nats, "+
-		"ours (with franz-go), tls (the same with TLS) and bare (ours with a bare client)")
+		"ours (with franz-go), tls (the same with TLS), tables (ours with client.Table) and bare (ours with a bare client)")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
+	flag.DurationVar(&o.deadline, "deadline", 0, "how long one system may take for one scenario (default: enough for each scenario)")
+	flag.DurationVar(&o.stopAfter, "stop-after", 0, "end the whole run after this time; 0: no limit")
+	flag.BoolVar(&o.crash, "crash", true, "in the family restart, kill the leader after the rolling update")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
 	flag.IntVar(&o.sharedMB, "shared-mb", 100, "size of the other keys in the family shared")
@@ -70,6 +76,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.congestion, "congestion", "", "TCP congestion control of the voters in the family link, such as cubic (default: the machine's)")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")
 	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
+	flag.BoolVar(&o.appendOut, "append", false, "keep what the file of -out already has")
 	flag.BoolVar(&o.verbose, "v", false, "show the processes and addresses of the voters")
 	flag.Parse()
 	if len(o.quorums) == 0 {
@@ -104,7 +111,7 @@ func run(o *options) error {
 	}
 	lines := os.Stdout
 	if o.out != "" {
-		if lines, err = os.Create(o.out); err != nil {
+		if lines, err = openOut(o); err != nil {
 			return err
 		}
 		defer lines.Close()
@@ -114,6 +121,10 @@ func run(o *options) error {
 	debug.SetMemoryLimit(2 << 30)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if o.stopAfter > 0 {
+		ctx, stop = context.WithTimeoutCause(ctx, o.stopAfter, errors.New("the time of -stop-after is over"))
+		defer stop()
+	}
 
 	all := results{}
 	var failures []error
@@ -131,6 +142,7 @@ func run(o *options) error {
 		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "FAILED:", err)
+			fmt.Fprintln(lines, failureLine(t.scenario.name, t.entrant.name, err))
 			failures = append(failures, fmt.Errorf("%s of %s: %w", t.scenario.name, t.entrant.name, err))
 			continue
 		}
@@ -146,6 +158,13 @@ func run(o *options) error {
 	return errors.Join(failures...)
 }
 
+func openOut(o *options) (*os.File, error) {
+	if o.appendOut {
+		return os.OpenFile(o.out, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	}
+	return os.Create(o.out)
+}
+
 // kind is a value of -systems.
 type kind string
 
@@ -156,6 +175,7 @@ const (
 	natsKind      kind = "nats"
 	oursKind      kind = "ours"
 	tlsKind       kind = "tls"
+	tablesKind    kind = "tables"
 	bareKind      kind = "bare"
 )
 
@@ -182,14 +202,14 @@ func chooseEntrants(o *options) ([]entrant, error) {
 				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-readers", k)
 			}
 			all = append(all, entrant{word, k, optional[k](o)})
-		case oursKind, tlsKind, bareKind:
+		case oursKind, tlsKind, tablesKind, bareKind:
 			ours, err := ourEntrants(k, o.quorums, o.properties)
 			if err != nil {
 				return nil, err
 			}
 			all = append(all, ours...)
 		default:
-			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours, tls or bare", word)
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours, tls, tables or bare", word)
 		}
 	}
 	for i, e := range all {
@@ -214,7 +234,7 @@ func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
 	var all []entrant
 	for _, binary := range binaries {
 		name, path := splitBinary(binary)
-		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind, tls: k == tlsKind}
+		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind, tls: k == tlsKind, tables: k == tablesKind}
 		delete(own, name)
 		if k != oursKind {
 			name += "-" + string(k)
@@ -256,8 +276,12 @@ func schedule(rounds int, chosen []scenario, entrants []entrant) []turn {
 	return turns
 }
 
+// errTooSlow ends a turn at a deadline.
+var errTooSlow = errors.New("too slow")
+
 func (t turn) take(ctx context.Context, o *options) (figures, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+4*o.duration+time.Duration(o.tableKeys)*5*time.Millisecond) // etcd fills slowly
+	enough := 3*time.Minute + 4*o.duration + time.Duration(o.tableKeys)*5*time.Millisecond // etcd fills slowly
+	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(o.deadline, enough), errTooSlow)
 	defer cancel()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -107,6 +107,9 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 	delivery := durations(arrived, window)
 	f[deliveryP50] = quantile(delivery, 0.5)
 	f[deliveryP99] = quantile(delivery, 0.99)
+	if last := lastArrivals(arrived, n, window); len(last) > 0 {
+		f[deliveryAll] = quantile(last, 0.5)
+	}
 	f[staleP50] = quantile(late, 0.5)
 	f[staleP99] = quantile(late, 0.99)
 	f[readRate] = megabytesASecond(values, window.to-window.from)

@@ -26,6 +26,7 @@ type quorum struct {
 	program    string
 	properties []string
 	bare, tls  bool
+	tables     bool // its clients are Tables
 }
 
 const clusterID = "bench"
@@ -113,7 +114,7 @@ func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) 
 	if q.bare {
 		return &bareClient{protocol: &kafkaProtocol{}, addresses: c.clientAddresses(leader)}, nil
 	}
-	if w.tables {
+	if w.tables || (q.tables && w.faults) {
 		t, err := openTable(context.Background(), c, leader)
 		return tableClient{table: t}, err
 	}

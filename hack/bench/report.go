@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -33,6 +34,7 @@ var (
 	readerCPU      = unit{"observers-us/reader", "observers' CPU a value and reader, µs"}
 	deliveryP50    = unit{"delivery-p50-ms", "start of a write to a reader p50, ms"}
 	deliveryP99    = unit{"delivery-p99-ms", "start of a write to a reader p99, ms"}
+	deliveryAll    = unit{"delivery-all-ms", "start of a write to the last reader p50, ms"}
 	staleP50       = unit{"stale-p50-ms", "reader behind p50, ms"}
 	staleP99       = unit{"stale-p99-ms", "reader behind p99, ms"}
 	readRate       = unit{"read-MB/s", "all readers, MB/s"}
@@ -61,6 +63,15 @@ func benchmarkLine(scenarioName, entrantName string, f figures) string {
 		line = fmt.Appendf(line, " %.6g %s", f[u], u.name)
 	}
 	return string(line)
+}
+
+// failureLine records a turn without figures. It leaves out the error's text, which may name paths of the machine.
+func failureLine(scenarioName, entrantName string, err error) string {
+	outcome := "failed"
+	if errors.Is(err, errTooSlow) {
+		outcome = errTooSlow.Error()
+	}
+	return fmt.Sprintf("--- FAIL: BenchmarkLog/%s/system=%s %s", scenarioName, entrantName, outcome)
 }
 
 // cell is a place in the table.
@@ -144,7 +155,7 @@ func (r results) text(at cell, k kind, goals []goal) string {
 	for _, g := range goals {
 		verdicts = append(verdicts, r.verdict(at, k, g))
 	}
-	if k != oursKind && k != tlsKind && k != bareKind || cmp.Or(verdicts...) == "" {
+	if !slices.Contains([]kind{oursKind, tlsKind, tablesKind, bareKind}, k) || cmp.Or(verdicts...) == "" {
 		return text
 	}
 	for i := range verdicts {

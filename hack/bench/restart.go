@@ -99,8 +99,10 @@ func (r restart) begin(ctx context.Context, c *cluster, f *fleet) (figures, erro
 	f.size = r.readers
 	if _, ours := c.system.(quorum); ours {
 		c.environment = []string{fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimitMiB*8/10)} // as a member sets it under that limit
+		f.quiet = 15 * time.Second                                                     // Tables open their standby connections in the background
 	} else {
 		r.library, r.observers = string(etcdKind), 0
+		f.quiet = 3 * time.Second // etcd's client dials all its addresses at once
 	}
 	if err := r.form(ctx, c); err != nil {
 		return nil, err
@@ -136,11 +138,19 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 		return nil, err
 	}
 	f.takeCosts() // those of the start
-	for _, m := range slices.Concat(c.members[voters:], []*member{c.after(leader, 1), c.after(leader, 2), leader}) {
-		if err := f.update(ctx, c, m, m == leader); err != nil {
+	for i, m := range slices.Concat(c.members[voters:], []*member{c.after(leader, 1), c.after(leader, 2), leader}) {
+		if err := f.update(ctx, c, m, m == leader, i == 0); err != nil {
 			return nil, fmt.Errorf("restart member %d: %w", m.ID, err)
 		}
+		if m != leader || c.options.crash { // no restart follows the last one
+			if err := f.settle(ctx); err != nil {
+				return nil, err
+			}
+		}
 		f.addCosts(result, fmt.Sprint("restarted member=", m.ID), rollStale, writePause)
+	}
+	if !c.options.crash {
+		f.quiet = 0 // no later event needs the standbys
 	}
 	if err := f.awaitQuiet(ctx); err != nil {
 		return nil, err
@@ -149,6 +159,12 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 	leader, updated, err := c.leader(ctx)
 	if err != nil {
 		return nil, err
+	}
+	result[elections] = float64(updated.Epoch - before.Epoch)
+	if !c.options.crash {
+		f.notePeak(c.members...)
+		result[peakMemory] = float64(f.peakKiB) / 1024
+		return result, nil
 	}
 	if err := f.crash(ctx, c, leader); err != nil {
 		return nil, fmt.Errorf("kill member %d: %w", leader.ID, err)
@@ -159,7 +175,7 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 	f.addCosts(result, fmt.Sprint("killed member=", leader.ID), killStale, killPause)
 	f.notePeak(c.members...)
 	_, after, err := c.leader(ctx)
-	result[elections], result[killElections] = float64(updated.Epoch-before.Epoch), float64(after.Epoch-updated.Epoch)
+	result[killElections] = float64(after.Epoch - updated.Epoch)
 	result[worstStale], result[peakMemory] = max(result[rollStale], result[killStale]), float64(f.peakKiB)/1024
 	return result, err
 }
@@ -180,14 +196,16 @@ func (r restart) form(ctx context.Context, c *cluster) error {
 	if err := c.addObservers(ctx, leader, r.observers); err != nil {
 		return err
 	}
-	const poolDelay = 5 * time.Second // until a new leader has told all members which of them serve readers
-	pause(ctx, poolDelay)
+	if _, ours := c.system.(quorum); ours {
+		pause(ctx, 5*time.Second) // until a new leader has told all members which of them serve readers
+	}
 	return nil
 }
 
 // fleet is a process with readers, and another with a writer.
 type fleet struct {
 	size            int
+	quiet           time.Duration // without a dial, after which the readers have all their connections
 	verbose         bool
 	readers, writer *fleetProcess
 
@@ -232,21 +250,32 @@ func (f *fleet) stop() {
 }
 
 // update restarts a member as the operator does.
-func (f *fleet) update(ctx context.Context, c *cluster, m *member, leads bool) error {
+func (f *fleet) update(ctx context.Context, c *cluster, m *member, leads, first bool) error {
 	if leads {
 		if err := f.writeDuring(ctx, func() error { return handOver(ctx, c, m) }); err != nil {
 			return err
 		}
 		pause(ctx, leaderTrial)
 	}
-	pause(ctx, preStop)
+	if !first { // before the first restart the fleet is already at rest
+		pause(ctx, preStop)
+	}
 	return f.replace(ctx, c, m, syscall.SIGTERM, 0)
 }
 
 // crash kills a member, and starts it again after a kubelet's first backoff.
 func (f *fleet) crash(ctx context.Context, c *cluster, m *member) error {
 	const backoff = 10 * time.Second
-	return f.replace(ctx, c, m, syscall.SIGKILL, backoff)
+	if err := f.replace(ctx, c, m, syscall.SIGKILL, backoff); err != nil {
+		return err
+	}
+	return f.settle(ctx)
+}
+
+// settle waits as the operator does after a member has caught up.
+func (f *fleet) settle(ctx context.Context) error {
+	pause(ctx, minReady)
+	return f.poll()
 }
 
 func (f *fleet) replace(ctx context.Context, c *cluster, m *member, by syscall.Signal, down time.Duration) error {
@@ -258,11 +287,7 @@ func (f *fleet) replace(ctx context.Context, c *cluster, m *member, by syscall.S
 	if err := c.start(ctx, m); err != nil {
 		return err
 	}
-	if err := c.catchUp(ctx, m); err != nil {
-		return err
-	}
-	pause(ctx, minReady)
-	return f.poll()
+	return c.catchUp(ctx, m)
 }
 
 // writeDuring makes a mark due just before an event and just after it, so that no short outage falls between two marks.
@@ -310,8 +335,7 @@ func (f *fleet) addCosts(result figures, step string, stale, paused unit) {
 
 // awaitQuiet waits until the readers have not dialed for a while, but at most for recoveryMax, and then until they are current.
 func (f *fleet) awaitQuiet(ctx context.Context) error {
-	const quiet = 15 * time.Second
-	for began, dialed := now(), now(); now()-dialed < quiet && now()-began < recoveryMax && pause(ctx, time.Second); {
+	for began, dialed := now(), now(); now()-dialed < f.quiet && now()-began < recoveryMax && pause(ctx, time.Second); {
 		dials := f.latest.Dials
 		if err := f.poll(); err != nil {
 			return err
@@ -339,8 +363,8 @@ func (f *fleet) awaitCurrent(ctx context.Context) (time.Duration, error) {
 			fmt.Fprintf(os.Stderr, "current=%d dials=%d pause=%v\n", f.latest.Current, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
 		}
 		if now()-began > recoveryMax {
-			return 0, fmt.Errorf("%d of %d readers are current after %v, with %d dials in all and a write pause of %v",
-				f.latest.Current, f.size, recoveryMax, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
+			return 0, fmt.Errorf("%w: %d of %d readers are current after %v, with %d dials in all and a write pause of %v",
+				errTooSlow, f.latest.Current, f.size, recoveryMax, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
 		}
 	}
 	return 0, context.Cause(ctx)

@@ -26,7 +26,7 @@ func show(u unit, goals ...goal) row { return row{u, goals} }
 
 var (
 	everybody = []kind{floorKind, hashicorpKind, etcdKind, oursKind, tlsKind, bareKind}
-	electing  = []kind{hashicorpKind, etcdKind, oursKind, bareKind}
+	electing  = []kind{hashicorpKind, etcdKind, oursKind, tablesKind, bareKind}
 	joining   = []kind{hashicorpKind, oursKind}
 	onlyOurs  = []kind{oursKind}
 )

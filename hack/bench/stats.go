@@ -60,4 +60,22 @@ func durations(spans []span, window span) []float64 {
 	return all
 }
 
+// lastArrivals returns the milliseconds from the start of an append until the last of the readers had it, for each append that
+// reached the last one in the window.
+func lastArrivals(arrived []span, readers int, window span) []float64 {
+	count := map[time.Duration]int{}
+	last := map[time.Duration]time.Duration{}
+	for _, s := range arrived {
+		count[s.from]++
+		last[s.from] = max(last[s.from], s.to)
+	}
+	var complete []span
+	for from, to := range last {
+		if count[from] >= readers {
+			complete = append(complete, span{from: from, to: to})
+		}
+	}
+	return durations(complete, window)
+}
+
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

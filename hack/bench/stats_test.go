@@ -46,3 +46,11 @@ func TestStalenessCountsFromTheAcknowledgement(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestLastArrivalsCountsOnlyAppendsThatAllReadersHave(t *testing.T) {
+	const ms = time.Millisecond
+	arrived := []span{{from: 10 * ms, to: 17 * ms}, {from: 10 * ms, to: 12 * ms}, {from: 20 * ms, to: 21 * ms}}
+	if got := lastArrivals(arrived, 2, span{from: 0, to: 30 * ms}); len(got) != 1 || got[0] != 7 {
+		t.Errorf("got %v, want [7]", got)
+	}
+}

@@ -100,6 +100,7 @@ func BenchmarkManyQuorums(b *testing.B) {
 		slowest = max(slowest, awaitPod(b, n, pod.Name, pod.UID, time.Now()))
 	}
 	b.ReportMetric(slowest.Seconds(), "starved-deleted-pod-max-s")
+	b.ReportMetric(float64(*quorums), "quorums")
 	b.ReportMetric(0, "ns/op")
 }
 
