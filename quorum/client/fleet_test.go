@@ -160,7 +160,7 @@ func TestCallersThatGiveUpDoNotEndAHandshake(t *testing.T) {
 
 func TestTablesOfOneClientShareOneSearch(t *testing.T) {
 	const tables = 30
-	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+	withQuorum(t, memquorum.Options{Voters: 3, Properties: []string{"client.read.replicas=leader"}}, func(t *testing.T, q *memquorum.Quorum) {
 		link := &dialCounter{q: q}
 		c := &client.Client{Dial: link.dial, Bootstrap: q.Addresses(config.Client)}
 		var all []*client.Table

@@ -278,7 +278,7 @@ func (r *reader) verifyAndFetch(ctx context.Context, t topology, version int16) 
 			if !r.isBehind() {
 				wait = 0 // a caller may be waiting only for the position to be verified, not for records
 			}
-		} else if r.ofTable {
+		} else if r.ofTable && r.move == nil { // the review would not see a connection that is ready for the move
 			if err := r.requester.session.reviewStandby(r.conn, -r.impatience()); err != nil {
 				return err
 			}

@@ -15,6 +15,9 @@ const (
 	// checkEvery is how often the placement of a reader is reconsidered. It also keeps a reader from bouncing between
 	// two members whose pools differ.
 	checkEvery = 3 * time.Second
+	// firstCheckAfter is when a Table moves on from a member of a worse rank at which it has loaded. It must have begun to connect
+	// before it opens its standby at the same member, or it would make two handshakes there.
+	firstCheckAfter = time.Second
 	// movesPerSecond limits how many readers a member moves to even out the load, so that the reader
 	// counts in the pool do not fall far behind.
 	movesPerSecond = 100
@@ -201,6 +204,9 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 		wouldStay := best.id == b.pool.leader && !b.belongsAtLeader(here, f)
 		if best.rank < ownRank && (f.LargeLoad || wouldStay) {
 			return best.id
+		}
+		if best.rank < ownRank {
+			r.nextCheck = now.Add(firstCheckAfter)
 		}
 	case best.rank == ownRank && here.Voter && b.usesAllVoters(f) && (arrived || f.Awaited):
 		return raft.None // an equal voter is not worth a delay, and a command such as get exits before the next check
