@@ -162,7 +162,7 @@ func (l *link) hasRoom(size int) bool {
 	return l.sending[in] < turns && l.paused[in] == 0 && !l.votersGoFirst(in)
 }
 
-// assignTurns gives a lane's turns to the oldest of its transfers, and pauses the others.
+// assignTurns gives a lane's turns to the first of its transfers, and pauses the others.
 func (l *link) assignTurns(now raft.Instant, in lane) {
 	turns, votersGoFirst := l.turns(in), l.votersGoFirst(in)
 	if votersGoFirst {

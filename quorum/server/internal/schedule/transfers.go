@@ -9,7 +9,7 @@ import (
 
 // transfers keeps track of the responses that use the link, and measures them.
 type transfers struct {
-	all             []*transfer // oldest first
+	all             []*transfer // in the order in which they get turns, which is mostly by age
 	sending, paused [lanes]int  // how many are in these phases
 	roundBegan      raft.Instant
 }
@@ -17,6 +17,8 @@ type transfers struct {
 // transfer is one response, from its first turn until its receiver has acknowledged it.
 type transfer struct {
 	lane  lane
+	class class
+	place int64 // in the queue of its class; 0 if it did not wait
 	began raft.Instant
 	phase phase
 	since raft.Instant // when the phase or the round began
@@ -56,6 +58,16 @@ func (ts *transfers) add(now raft.Instant, in lane) *transfer {
 // begin starts measuring a transfer, whose size is now known.
 func (t *transfer) begin(size int, delivered func() int64) {
 	t.left, t.delivered, t.counted = int64(size), delivered, delivered()
+}
+
+// firstPaused returns the paused transfer of a lane that is next. There must be one.
+func (ts *transfers) firstPaused(in lane) *transfer {
+	return ts.all[slices.IndexFunc(ts.all, func(t *transfer) bool { return t.lane == in && t.phase == paused })]
+}
+
+func (ts *transfers) moveBefore(t, other *transfer) {
+	ts.all = slices.DeleteFunc(ts.all, func(x *transfer) bool { return x == t })
+	ts.all = slices.Insert(ts.all, slices.Index(ts.all, other), t)
 }
 
 func (ts *transfers) isIdle() bool { return len(ts.all) == 0 }

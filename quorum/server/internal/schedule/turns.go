@@ -44,6 +44,7 @@ func (s *Scheduler) awaitTurn(r receiver, size int, deadline raft.Instant) (t *t
 // grant gives the turns to the transfers in progress, and those that remain to waiters. The caller holds mu.
 func (s *Scheduler) grant() {
 	for _, in := range readerLanes {
+		s.passPaused(in)
 		s.link.assignTurns(s.now(), in)
 		for qs := &s.queues[in]; !qs.isEmpty(); {
 			w := qs.next(s.affords)
@@ -58,6 +59,22 @@ func (s *Scheduler) grant() {
 			w.granted <- s.admit(w)
 		}
 	}
+}
+
+// passPaused gives a free turn to the next waiter instead of a paused transfer, if the queue would have put the waiter first. A
+// short response would otherwise wait for all the transfers that an experiment has begun. The caller holds mu.
+func (s *Scheduler) passPaused(in lane) {
+	if s.link.paused[in] == 0 || s.link.sending[in] >= s.link.turns(in) || s.link.votersGoFirst(in) {
+		return
+	}
+	w, first := s.queues[in].next(s.affords), s.link.firstPaused(in)
+	if w == nil || w.class != first.class || w.place >= first.place {
+		return
+	}
+	s.queues[in].serve(w)
+	t := s.admit(w)
+	s.link.moveBefore(t, first)
+	w.granted <- t
 }
 
 // grantAt calls grant at an instant. The caller holds mu.
@@ -89,7 +106,9 @@ func (s *Scheduler) admit(w *waiter) *transfer {
 		now := s.now()
 		s.cpu.charge(now, now, s.sendingCost(now, w.size))
 	}
-	return s.addTransfer(laneOf(w.size))
+	t := s.addTransfer(laneOf(w.size))
+	t.class, t.place = w.class, w.place
+	return t
 }
 
 // addTransfer adds a transfer to the link. The caller holds mu.
