@@ -40,7 +40,7 @@ const (
 	forLookup purpose = iota // wait until the connection is open; a new one has already asked for the topology
 	forProbe                 // likewise, but a failure is not reported as the reason of a timeout
 	forLeader                // give up when another member leads
-	forMove                  // wait until the connection is open, whoever leads
+	forMove                  // wait until the connection is open, even if the leader changes
 	forKgo                   // give up on a member that does not lead, if another would be faster: franz-go then tries that
 )
 

@@ -19,7 +19,7 @@ const stayFor = 30 * time.Second
 
 // route is where a reader fetches.
 type route struct {
-	settled    bool      // the reader fetches on its connection, whoever leads
+	settled    bool      // the reader fetches on its connection, even if the leader changes
 	unplaced   bool      // the reader has settled at a member of its own choice, which has not responded to a Fetch yet
 	move       *move     // nil unless a connection to the next member is on its way
 	stayUntil  time.Time // a redirect might lead to a member that has just failed
