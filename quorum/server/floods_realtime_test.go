@@ -5,13 +5,13 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
-	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
 // heldBytes returns the memory in use by this process, including the test's ends of the connections.
@@ -41,14 +41,18 @@ func TestRealTimeConnectionFloods(t *testing.T) {
 }
 
 func testFlood(t *testing.T, f *flood) {
-	const connections = 1000 // to each listener
+	const (
+		connections = 1000 // to each listener
+		// CLIENT has room for this many more unauthenticated connections. With the default, the whole flood would fit.
+		connectionRate = 200
+	)
 	// With the race detector the flood stops after two seconds, or its own handshakes would starve the
 	// members. It is limited by time because a busy machine needs half a minute for that many connections.
 	lasts, floodTime := !raceDetector, floodSecondsMax*time.Second
 	if !lasts {
 		floodTime = 2 * time.Second
 	}
-	c, k := newSecureSocketCluster(t, 3, 0)
+	c, k := newSecureSocketCluster(t, 3, 0, fmt.Sprint("max.connection.creation.rate=", connectionRate))
 	leader := c.leader()
 	follower := c.members[(leader.ID+1)%3]
 	c.killMember(follower)
@@ -66,7 +70,7 @@ func testFlood(t *testing.T, f *flood) {
 		}
 		_ = conn.Close()
 	}
-	mayStay := int64(len(floodedListeners)*maxUnauthenticated + transport.DefaultLimits().AcceptRate)
+	mayStay := int64(len(floodedListeners)*maxUnauthenticated + connectionRate)
 	c.await("the flood's connections to be closed", func() bool { return f.open.Load() <= mayStay })
 	grown := heldBytes() - before
 	if grown > 64<<20 && !raceDetector { // which makes stacks larger
