@@ -73,7 +73,7 @@ var clientErrors = []struct {
 	{"Produce", "INVALID_REQUIRED_ACKS", false, "fffffff", "`acks` is not all, 1 or 0."},
 	{"Produce", "UNSUPPORTED_COMPRESSION_TYPE", false, "fffffff", "The codec is unknown."},
 	{"InitProducerID", "COORDINATOR_LOAD_IN_PROGRESS", true, "rrrrrrr", "No leader is known."},
-	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is partitioned, is at its reader limit, cannot serve this old client, or has no turn on its network for kafka-go yet."},
+	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is partitioned, is at its reader limit, cannot serve this old client, or makes kafka-go wait because its network link is full."},
 	{"Fetch", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "The member does not know yet that the offset is committed."},
 	{"Fetch", "FENCED_LEADER_EPOCH", true, "rrr-rrr", "The client's leader epoch is old."},
 	{"Fetch", "UNKNOWN_LEADER_EPOCH", true, "rrr-rrr", "The member has not seen the client's leader epoch yet."},
