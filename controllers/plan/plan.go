@@ -108,6 +108,7 @@ func Next(o Observation) Step {
 func paused(o Observation) Step {
 	s := Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", Actions: Retain(o), RequeueAfter: pollPaused}
 	if len(s.Actions) > 0 {
+		s.Message = "spec.paused is set, but storage.whenDeleted is Retain: the operator removes the owner references of the PVCs and Secrets"
 		s.RequeueAfter = pollBusy // Secrets are not watched
 	}
 	return s

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -122,6 +123,18 @@ func TestRoles(t *testing.T) {
 			if want := m.NodeID < 3; m.Voter != want {
 				t.Errorf("%s: member %d is a voter: %t, want %t", name, m.NodeID, m.Voter, want)
 			}
+		}
+	}
+}
+
+func TestAPausedQuorumSaysThatItRemovesOwnerReferences(t *testing.T) {
+	paused := want(func(w *Want) { w.Paused = true })
+	for says, o := range map[string]Observation{
+		"only updates the status":      quiet(paused),
+		"removes the owner references": quiet(paused, claims(func(c *Claim) { c.Owned = true }, 1)),
+	} {
+		if got := Next(o).Message; !strings.Contains(got, says) {
+			t.Errorf("the message is %q, want %q in it", got, says)
 		}
 	}
 }
