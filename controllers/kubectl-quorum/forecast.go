@@ -36,7 +36,7 @@ type forecast struct {
 	LeaderMoves bool     `json:"leaderMoves"`
 	Trial       string   `json:"trial,omitempty"`   // the duration of the leader trial, if there is one
 	Revert      bool     `json:"revert,omitempty"`  // the spec returns to the stable or the previous revision
-	WayBack     string   `json:"wayBack,omitempty"` // the revision to which a later revert could return
+	WayBack     string   `json:"wayBack,omitempty"` // the revision that becomes the previous one
 	Voters      replicas `json:"voters"`
 	Observers   replicas `json:"observers"`
 	PVCs        []string `json:"pvcs"`
@@ -204,7 +204,7 @@ func (f *forecast) show(w io.Writer) error {
 	row("Leader:", f.leadership())
 	row("Trial:", f.trial())
 	if f.WayBack != "" {
-		row("Way back:", "revert the spec to revision "+f.WayBack)
+		row("Revision:", f.WayBack+" becomes the previous revision")
 	}
 	row("Voters:", f.Voters.String())
 	row("Observers:", f.Observers.String())

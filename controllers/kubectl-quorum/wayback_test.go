@@ -13,11 +13,11 @@ import (
 
 func TestAForecastPrintsTheTrialAndWhatIsUnknown(t *testing.T) {
 	for want, f := range map[string]forecast{
-		"Trial: 20m0s, during which":                {Trial: "20m0s", WayBack: "old"},
-		"Way back: revert the spec to revision old": {WayBack: "old"},
-		"Trial: none, because this is a revert":     {Revert: true},
-		"Trial: unknown":                            {WayBack: "old", Stalled: true},
-		"Leader: unknown":                           {},
+		"Trial: 20m0s, during which":                  {Trial: "20m0s", WayBack: "old"},
+		"Revision: old becomes the previous revision": {WayBack: "old"},
+		"Trial: none, because this is a revert":       {Revert: true},
+		"Trial: unknown":                              {WayBack: "old", Stalled: true},
+		"Leader: unknown":                             {},
 	} {
 		var out strings.Builder
 		if err := f.show(&out); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
