@@ -11,8 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/csaupgrade"
@@ -120,6 +118,9 @@ func (s *scope) wantEndpoints() {
 	if status.Bootstrap == "" {
 		s.awaitAddress(firstService)
 	}
+	if !s.obs.External.Since.IsZero() {
+		status.PendingSince = timePointer(s.externalPendingSince())
+	}
 	s.outside.status = status
 }
 
@@ -170,14 +171,23 @@ func (s *scope) awaitAddress(service *corev1.Service) {
 		service.Name, shellquote.Command("kubectl describe service -n %s %s", service.Namespace, service.Name))
 }
 
-// awaitedSince returns when the wait for an object began: at its creation or when the quorum was last
-// ready, whichever is later.
+// awaitedSince returns when the wait for an object began: at its creation or with the wait for external access,
+// whichever is later.
 func (s *scope) awaitedSince(obj client.Object) time.Time {
-	ready := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionReady)
-	if obj.GetUID() == "" || ready == nil || ready.Status == metav1.ConditionTrue {
+	if obj.GetUID() == "" {
 		return s.obs.Now
 	}
-	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, ready.LastTransitionTime.Time}, time.Time.Compare)
+	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, s.externalPendingSince()}, time.Time.Compare)
+}
+
+// externalPendingSince returns when the operator first saw external access pending. A new spec starts a new wait, because
+// it may correct the cause or end a pause.
+func (s *scope) externalPendingSince() time.Time {
+	last := &s.mq.Status
+	if last.External == nil || last.External.PendingSince == nil || last.ObservedGeneration != s.mq.Generation {
+		return s.obs.Now
+	}
+	return last.External.PendingSince.Time
 }
 
 // externalPending records why external clients cannot connect. A zero "since" means that waiting will

@@ -240,7 +240,8 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 		s := v1alpha1.MemberStatus{
 			NodeID: m.NodeID, Role: v1alpha1.RoleObserver, Claim: m.Claim, LogEndOffset: -1, Lag: lagOf(o.View, m.Progress),
 			CaughtUp: plan.CaughtUp(o, m.NodeID), Reason: plan.Failure(o, m),
-			ExpansionPendingSince: timePointer(plan.UnansweredSince(o, m.Claim)),
+			ExpansionPendingSince:  timePointer(plan.UnansweredSince(o, m.Claim)),
+			VolumeNodeMissingSince: timePointer(plan.NodeGoneSince(o, m.Claim)),
 		}
 		if m.Voter {
 			s.Role = v1alpha1.RoleVoter
@@ -358,7 +359,11 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	var voters, withoutPod, overQuota []int32
 	failures, podRevisions := map[int32]string{}, map[string]string{}
+	nodeGoneSince := map[string]time.Time{}
 	for _, s := range mq.Status.Members {
+		if s.VolumeNodeMissingSince != nil {
+			nodeGoneSince[s.Claim] = s.VolumeNodeMissingSince.Time
+		}
 		if s.Claim != "" && s.Revision != "" {
 			podRevisions[s.Claim] = s.Revision
 		}
@@ -378,6 +383,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
 	m.Failures = failures
 	m.PodRevisions = podRevisions
+	m.NodeGoneSince = nodeGoneSince
 	m.Bootstrapped = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
 	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation

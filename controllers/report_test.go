@@ -11,6 +11,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 // SC-01: with 500 observer PVCs of the longest names, and a leader that lists 12,000 departed
@@ -48,5 +49,16 @@ func TestStatusIsBounded(t *testing.T) {
 	}
 	if next.Observers.Replicas != 500 {
 		t.Errorf("%d observers are counted, want 500", next.Observers.Replicas)
+	}
+}
+
+func TestTheStatusKeepsWhenANodeWasFirstMissing(t *testing.T) {
+	s := trouble(func(s *scope, _ []*status.Member) { s.obs.Claims[2].PinnedTo = plan.PinnedNode{Name: "n", Gone: true} })
+	for range 2 {
+		s.mq.Status = statusOf(s, plan.Next(s.obs), nil)
+		s.obs.Memory, s.obs.Now = memoryOf(s.mq), s.obs.Now.Add(time.Minute)
+		if got := s.obs.Memory.NodeGoneSince; len(got) != 1 || !got["c2"].Equal(passTime) {
+			t.Errorf("the status has the times %v, want only %v for PVC c2", got, passTime)
+		}
 	}
 }

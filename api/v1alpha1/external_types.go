@@ -1,5 +1,7 @@
 package v1alpha1
 
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 // ExternalSpec exposes the quorum to clients outside the Kubernetes cluster. Kafka clients connect to
 // each member directly, so each member gets its own Service. One more Service is the bootstrap
 // address.
@@ -100,4 +102,8 @@ type ExternalStatus struct {
 	// Members maps the node ID of each member to its external HOST:PORT.
 	// +optional
 	Members map[string]string `json:"members,omitempty"`
+	// PendingSince is when the operator began to wait for an address under the current spec. After
+	// rollout.memberTimeout, the quorum is Stalled.
+	// +optional
+	PendingSince *metav1.Time `json:"pendingSince,omitempty"`
 }

@@ -323,6 +323,10 @@ type MemberStatus struct {
 	// that PVC. After rollout.memberTimeout, the quorum is Stalled.
 	// +optional
 	ExpansionPendingSince *metav1.Time `json:"expansionPendingSince,omitempty"`
+	// VolumeNodeMissingSince is when the operator first saw that the only Node that can mount that PVC no longer
+	// exists. The operator considers the disk lost no sooner than five minutes later.
+	// +optional
+	VolumeNodeMissingSince *metav1.Time `json:"volumeNodeMissingSince,omitempty"`
 	// Node is the Kubernetes node that runs the Pod.
 	// +optional
 	Node string `json:"node,omitempty"`

@@ -52,3 +52,16 @@ func (o Observation) sinceElection() time.Duration {
 	}
 	return o.Now.Sub(o.Memory.LastLeaderChange)
 }
+
+// NodeGoneSince returns when the operator first saw that the node of a PVC's volume no longer exists, or zero. Kubernetes
+// keeps no trace of a deleted Node, and the member's Pod may have been unschedulable long before, for example since a drain.
+func NodeGoneSince(o Observation, claim string) time.Time {
+	c, since := o.claim(claim), o.Memory.NodeGoneSince[claim]
+	switch {
+	case c == nil || (!c.PinnedTo.Gone && !c.PinnedTo.Unknown):
+		return time.Time{}
+	case c.PinnedTo.Gone && since.IsZero():
+		return o.Now
+	}
+	return since
+}

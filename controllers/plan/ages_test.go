@@ -38,3 +38,21 @@ func TestTimeoutsStartWithTheirCause(t *testing.T) {
 		},
 	})
 }
+
+func TestTheWaitForADeletedNodeEndsOnlyWhenItReturns(t *testing.T) {
+	earlier := nodeGoneFor(time.Minute, 2)
+	node := func(n PinnedNode) change { return claims(func(c *Claim) { c.PinnedTo = n }, 2) }
+	for name, c := range map[string]struct {
+		o    Observation
+		want time.Time
+	}{
+		"it has just been deleted": {o: quiet(node(PinnedNode{Gone: true})), want: now},
+		"it is still gone":         {o: quiet(earlier), want: now.Add(-time.Minute)},
+		"a read has failed":        {o: quiet(earlier, node(PinnedNode{Unknown: true})), want: now.Add(-time.Minute)},
+		"it is back":               {o: quiet(earlier, node(PinnedNode{Name: "n1"}))},
+	} {
+		if got := Remember(c.o).NodeGoneSince["c2"]; !got.Equal(c.want) {
+			t.Errorf("%s: the node is gone since %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -1,5 +1,7 @@
 package plan
 
+import "time"
+
 // Remember returns the Memory to store in the status for the next reconcile.
 func Remember(o Observation) Memory {
 	m := o.Memory
@@ -7,6 +9,7 @@ func Remember(o Observation) Memory {
 	m.TriedRevisions = triedRevisions(o)
 	m.Leaderless = m.Leaderless.advance(o)
 	m.Update = o.update()
+	m.NodeGoneSince = goneNodes(o)
 	m.Leader = nil
 	if v := o.View; v != nil && v.Leader >= 0 {
 		m.Leader = new(v.Leader)
@@ -30,4 +33,18 @@ func Remember(o Observation) Memory {
 		}
 	}
 	return m
+}
+
+// goneNodes returns the next Memory.NodeGoneSince.
+func goneNodes(o Observation) map[string]time.Time {
+	var gone map[string]time.Time
+	for _, c := range o.Claims {
+		if since := NodeGoneSince(o, c.Name); !since.IsZero() {
+			if gone == nil {
+				gone = map[string]time.Time{}
+			}
+			gone[c.Name] = since
+		}
+	}
+	return gone
 }

@@ -40,6 +40,13 @@ func TestPlantedBugsInMovesAreFound(t *testing.T) {
 			s.Message, _, _ = strings.Cut(s.Message, "which no longer exists")
 			return s
 		}},
+		{"the wait for a deleted node counts from the drain", "too soon after", func(o Observation) Step {
+			o.Memory.NodeGoneSince = map[string]time.Time{}
+			for _, p := range o.Pods {
+				o.Memory.NodeGoneSince[p.Claim] = p.Created
+			}
+			return Next(o)
+		}},
 		{"a move waits for the limit per hour", "did not announce", func(o Observation) Step {
 			s := Next(o)
 			s.Actions = slices.DeleteFunc(s.Actions, func(a Action) bool {
@@ -63,7 +70,8 @@ func TestPlantedBugsInMovesAreFound(t *testing.T) {
 // rotation is one history.
 type rotation struct {
 	*model
-	random *rand.Rand
+	random    *rand.Rand
+	deletedAt map[string]time.Time // when a PVC's Node was deleted, by the PVC's name
 }
 
 func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
@@ -81,7 +89,7 @@ func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
 	m.settle(300)
 	m.growOld(agesOf(seed))
 	m.plan = plan
-	h := rotation{model: m, random: random}
+	h := rotation{model: m, random: random, deletedAt: map[string]time.Time{}}
 	for round := range 2 + random.IntN(3) {
 		if random.IntN(2) == 0 {
 			m.revision = fmt.Sprint("r", round+2)
@@ -111,9 +119,32 @@ func (h rotation) changeNodes() {
 		}
 		h.evict(c.NodeID)
 		if deletes && h.pods[c.NodeID].Terminating {
-			c.PinnedTo = PinnedNode{Name: c.PinnedTo.Name, Gone: true}
+			h.stayDrained(c.NodeID)
+			c.PinnedTo, h.deletedAt[c.Name] = PinnedNode{Name: c.PinnedTo.Name, Gone: true}, h.now
 		}
 		h.followMessages()
+	}
+}
+
+// stayDrained lets an evicted member of an aged quorum get its next Pod, and leaves that Pending for up to a quarter of an hour.
+func (h rotation) stayDrained(id int32) {
+	if h.ages.random == nil {
+		return
+	}
+	for i := 0; i < 30 && !h.observe().pod(id).existsNotTerminating(); i++ {
+		h.reconcile(everything)
+	}
+	h.now = h.now.Add(time.Duration(h.ages.random.IntN(15)) * time.Minute)
+	h.tick()
+}
+
+// checkGrace requires that the operator gives a deleted Node its time to return, unless the user has given up the PVC.
+func (h rotation) checkGrace(s Step) {
+	for _, a := range s.Actions {
+		park, ok := a.(ParkClaim)
+		if c := h.claims[park.Name]; ok && c != nil && !c.Deleting && h.now.Sub(h.deletedAt[c.Name]) < unplacedGrace {
+			h.fail("PVC %s is retired too soon after its node was deleted at %s\n%s", c.Name, clock(h.deletedAt[c.Name]), h.model)
+		}
 	}
 }
 
@@ -126,6 +157,7 @@ func (h rotation) followMessages() {
 	idle := 0
 	for range 2000 {
 		s = h.reconcile(everything)
+		h.checkGrace(s)
 		if s.Reason == v1alpha1.ReasonUpToDate && len(s.Actions) == 0 {
 			return
 		}

@@ -171,7 +171,7 @@ func (o Observation) lostNodeAdvice(m member) string {
 		return fmt.Sprintf("its disk was on node %s, which no longer exists. Too few other voters have their disks for the operator to replace "+
 			"PVC %s by itself. Bring that node back if you can, and otherwise replace the PVC. %s", m.claim.PinnedTo.Name, m.claim.Name, o.howToReplace(m.claim))
 	}
-	at := m.pod.Created.Add(unplacedGrace)
+	at := o.nodeLostAt(m.claim, m.pod)
 	if until := o.cooldownEnd(m); o.entry(m.id) != nil && until.After(at) {
 		at = until
 	}

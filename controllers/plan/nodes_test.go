@@ -30,6 +30,17 @@ func unscheduled(ids ...int32) change {
 	}
 }
 
+// nodeGoneFor deletes the Node that has the members' disks. The operator first saw that d ago.
+func nodeGoneFor(d time.Duration, ids ...int32) change {
+	return func(o *Observation) {
+		o.Memory.NodeGoneSince = map[string]time.Time{}
+		claims(func(c *Claim) {
+			c.PinnedTo = PinnedNode{Name: "n1", Gone: true}
+			o.Memory.NodeGoneSince[c.Name] = now.Add(-d)
+		}, ids...)(o)
+	}
+}
+
 // newPVC gives a voter a PVC that has never held a vote, on which it has copied the log.
 func newPVC(id int32) change {
 	return func(o *Observation) {
@@ -102,20 +113,22 @@ func TestStrandedMembers(t *testing.T) {
 }
 
 func TestAWaitSaysWhenItEndsAndHowToEndIt(t *testing.T) {
-	gone := claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Gone: true} }, 2)
+	gone := nodeGoneFor(time.Minute, 2)
+	longPending := created(now.Add(-time.Hour), 2)
 	memory := func(f func(*Memory)) change { return func(o *Observation) { f(&o.Memory) } }
 	const deletion = "kubectl delete pvc"
 	for name, c := range map[string]struct {
 		o    Observation
 		says []string
 	}{
-		"a deleted node":                             {quiet(gone, unscheduled(2)), []string{"node n1", "2026-11-30T12:04:00Z", deletion}},
-		"soon after a replacement":                   {quiet(gone, unscheduled(2), replacedEarlier(time.Minute, 0)), []string{"2026-11-30T12:09:00Z", deletion}},
-		"while another PVC is being deleted":         {quiet(gone, unscheduled(2), deletingClaim(0)), []string{"Bring that node back", deletion}},
-		"a disk that fails twice":                    {quiet(newDisk(2), replacedEarlier(time.Minute, 2)), []string{"2026-11-30T12:59:00Z", deletion}},
-		"a taint":                                    {quiet(upgrade(0, 1, 1000, 1001), tainted(false, 2)), []string{"kubectl taint node n1 batch:NoSchedule-", deletion}},
-		"a drained voter that an exchange waits for": {quiet(cordoned(2), unscheduled(2), deletingClaim(0)), []string{"Keep PVC c2", "kubectl uncordon n1"}},
-		"disk pressure":                              {quiet(upgrade(0, 1, 1000, 1001), tainted(true, 2)), []string{"batch:NoSchedule", "has recovered"}},
+		"a deleted node": {quiet(gone, unscheduled(2)), []string{"node n1", "2026-11-30T12:04:00Z", deletion}},
+		"a node that is deleted long after its drain": {quiet(gone, unscheduled(2), longPending), []string{"2026-11-30T12:04:00Z", deletion}},
+		"soon after a replacement":                    {quiet(gone, unscheduled(2), replacedEarlier(time.Minute, 0)), []string{"2026-11-30T12:09:00Z", deletion}},
+		"while another PVC is being deleted":          {quiet(gone, unscheduled(2), deletingClaim(0)), []string{"Bring that node back", deletion}},
+		"a disk that fails twice":                     {quiet(newDisk(2), replacedEarlier(time.Minute, 2)), []string{"2026-11-30T12:59:00Z", deletion}},
+		"a taint":                                     {quiet(upgrade(0, 1, 1000, 1001), tainted(false, 2)), []string{"kubectl taint node n1 batch:NoSchedule-", deletion}},
+		"a drained voter that an exchange waits for":  {quiet(cordoned(2), unscheduled(2), deletingClaim(0)), []string{"Keep PVC c2", "kubectl uncordon n1"}},
+		"disk pressure":                               {quiet(upgrade(0, 1, 1000, 1001), tainted(true, 2)), []string{"batch:NoSchedule", "has recovered"}},
 		"unstable leadership": {
 			quiet(upgrade(1000), memory(func(m *Memory) { m.LeaderChanges, m.LastLeaderChange = 4, now })), []string{"2026-11-30T12:05:00Z", "the image"},
 		},

@@ -482,7 +482,7 @@ type Handoff struct {
 // data while the identity record or a PVC exists. It resets the count of elections, the handoff backoff, the leader trial and
 // the order in which Pods get quota, and turns a revert into an ordinary update. During a move to other nodes, a member that
 // loses its Pod then gets the new revision, and stays Pending. Without a leader, a corrected spec that a Pod already has
-// reaches no more voters.
+// reaches no more voters. The wait for a deleted node begins again.
 type Memory struct {
 	Bootstrapped  bool   // the condition Bootstrapped is true
 	Ready         bool   // the condition Ready is true for the current generation
@@ -513,6 +513,8 @@ type Memory struct {
 	WithoutPod, OverQuota []int32
 	// PodRevisions holds the revision of the last Pod on each PVC, by the PVC's name, from status.members.
 	PodRevisions map[string]string
+	// NodeGoneSince holds when the operator first saw that a PVC's node is gone, by the PVC's name, from status.members.
+	NodeGoneSince map[string]time.Time
 	// Failures holds the last result of Failure by node ID, from status.members. A new spec empties it.
 	Failures map[int32]string
 	// Committed is the highest high watermark seen at a leader, and its epoch.

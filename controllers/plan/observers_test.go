@@ -56,7 +56,7 @@ func TestObservers(t *testing.T) {
 			reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002), DeleteClaim{"c1001", "u-c1001", 1001}},
 		},
 		"an observer whose disk went with its machine gets another one": {
-			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Gone: true} }, 1001)),
+			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), nodeGoneFor(time.Hour, 1001)),
 			reason: v1alpha1.ReasonMemberNotReady, stalled: true, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedReplaced}, claim(1002), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer whose PVC exists is not created twice": {

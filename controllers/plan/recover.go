@@ -398,8 +398,12 @@ func fenceLostVoters(o Observation, kept *Claim) (Step, bool) {
 	var park []Action
 	for _, m := range voterSet(o) {
 		c := m.claim
-		mayReturn := c != nil && !c.Deleting && o.unmountable(c, m.pod)
-		if mayReturn && c.Name != kept.Name {
+		if c == nil || c.Deleting || c.Name == kept.Name {
+			continue
+		}
+		// The verdict has counted such a disk as lost, even if the wait for its node has begun again since.
+		countedAsLost := c.PinnedTo.Gone && slices.Contains(kept.Recovery.Away, m.id)
+		if countedAsLost || o.unmountable(c, m.pod) {
 			park = append(park, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		}
 	}

@@ -55,7 +55,7 @@ func TestRecovery(t *testing.T) {
 		o.Pods = append([]Pod{lost.Pods[0], lost.Pods[1]}, o.Pods...)
 		waiting("Unschedulable", 0, 1)(o)
 		pods(func(p *Pod) { p.Node = "" }, 0, 1)(o)
-		claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n", Gone: true} }, 0, 1)(o)
+		nodeGoneFor(time.Hour, 0, 1)(o)
 	}
 	setAside := claims(func(c *Claim) { c.Parked, c.ParkedAs = true, ParkedReplaced }, 0, 1)
 	run(t, map[string]row{
@@ -72,6 +72,15 @@ func TestRecovery(t *testing.T) {
 		},
 		"disks whose machines are gone are lost, too, and parked, in case they come back": {
 			o: mostLost(requested(accepted), marked(false), nodeGone), reason: v1alpha1.ReasonRecovering,
+			actions: []Action{ParkClaim{"c0", "u-c0", 0, ParkedReplaced}, ParkClaim{"c1", "u-c1", 1, ParkedReplaced}},
+		},
+		"also if the status has been lost since the verdict was accepted": {
+			o: mostLost(requested(accepted), marked(false), nodeGone, func(o *Observation) {
+				away := mark
+				away.Away = []int32{0, 1}
+				o.claim("c2").Recovery, o.Memory.NodeGoneSince = &away, nil
+			}),
+			reason:  v1alpha1.ReasonRecovering,
 			actions: []Action{ParkClaim{"c0", "u-c0", 0, ParkedReplaced}, ParkClaim{"c1", "u-c1", 1, ParkedReplaced}},
 		},
 		"and the Pods that wait for them are deleted": {

@@ -26,8 +26,8 @@ const (
 	diskGivenUp              // a user is deleting the PVC of a broken voter
 )
 
-// unplacedGrace is how long a Pod must be unschedulable before the deleted node of its volume is
-// considered permanently lost.
+// unplacedGrace is how long the node of a volume must be gone, and its Pod unschedulable, before the volume is
+// considered permanently lost. A kubelet that restarts registers its deleted Node again.
 const unplacedGrace = 5 * time.Minute
 
 func (o Observation) loss(m member) loss {
@@ -68,9 +68,14 @@ func (p *Pod) corrupt() bool {
 
 // unmountable reports whether no Pod can use the PVC any more.
 func (o Observation) unmountable(c *Claim, p *Pod) bool {
-	longUnplaced := p != nil && p.Node == "" && o.Now.Sub(p.Created) >= unplacedGrace
-	nodeLost := c.PinnedTo.Gone && longUnplaced
+	unplaced := p != nil && p.Node == ""
+	nodeLost := c.PinnedTo.Gone && unplaced && !o.Now.Before(o.nodeLostAt(c, p))
 	return p.idle() && (c.VolumeLost || nodeLost)
+}
+
+// nodeLostAt returns when the wait for a PVC's deleted node ends. p is the Pod that waits for it.
+func (o Observation) nodeLostAt(c *Claim, p *Pod) time.Time {
+	return slices.MaxFunc([]time.Time{NodeGoneSince(o, c.Name), p.Created}, time.Time.Compare).Add(unplacedGrace)
 }
 
 // Cooldowns between replacements. If disks are lost one after another, replacing more of them is

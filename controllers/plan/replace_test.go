@@ -89,10 +89,13 @@ func TestLostDisks(t *testing.T) {
 		},
 		"not while it runs": {o: quiet(noVolume, old), reason: v1alpha1.ReasonMemberNotCaughtUp},
 		"the only machine that could mount it is gone": {
-			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old, replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
+			o: quiet(nodeGoneFor(5*time.Minute, 2), unplaced, old, replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
 		},
 		"for a minute only": {
-			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old, created(now.Add(-time.Minute), 2)), reason: v1alpha1.ReasonMemberNotReady,
+			o: quiet(nodeGoneFor(time.Hour, 2), unplaced, old, created(now.Add(-time.Minute), 2)), reason: v1alpha1.ReasonMemberNotReady,
+		},
+		"it has just been deleted, long after the Pod became unschedulable": {
+			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"it's there, and cordoned": {
 			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonNodeCordoned, stalled: true,

@@ -393,6 +393,7 @@ func TestSecondDiskFailsWhileFirstIsParked(t *testing.T) {
 func (m *model) acceptVerdict() {
 	m.untilReason(v1alpha1.ReasonMajorityLost)
 	m.unattended(3)
+	m.untilReason(v1alpha1.ReasonMajorityLost) // without the status, the wait for a deleted node has begun again
 	m.request = &Request{Name: "back", UID: "u-back"}
 	m.request.Accepted = Judge(m.observe()).ID
 }
