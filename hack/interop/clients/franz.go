@@ -62,7 +62,7 @@ func franzRecords(from int64) iter.Seq[record] {
 	client := franz(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}))
 	return func(yield func(record) bool) {
 		for {
-			for r := range client.PollFetches(context.Background()).RecordsAll() {
+			for _, r := range client.PollFetches(context.Background()).Records() {
 				if !yield(record{offset: r.Offset, key: r.Key, value: r.Value}) {
 					return
 				}
