@@ -48,6 +48,7 @@ func (m *model) reconcile(works int) Step {
 				m.memory.Update = m.memory.Update.AfterHandoffRequest()
 				m.update.handoffRequested, m.update.handedBack = true, false
 			}
+			m.noteRestart(s, a)
 			m.apply(a)
 			results.Record(a, Succeeded)
 		}

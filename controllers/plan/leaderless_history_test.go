@@ -175,6 +175,9 @@ func (m *model) noteOutage() {
 		return
 	}
 	out.lastLed, out.restarted = m.now, nil
+	if unnoticed := !m.memory.Leaderless.Since.IsZero(); unnoticed { // the operator has seen no sign of this leader
+		return
+	}
 	for _, p := range m.pods {
 		out.tried[p.Revision] = true
 	}
@@ -208,18 +211,28 @@ func (m *model) checkLeaderless(s Step) {
 		m.fail("member %d is restarted, but is not known to be a voter without a leader\n%s", id, m)
 	case c.Deleting:
 		m.fail("the restart of voter %d completes the deletion of its PVC\n%s", id, m)
-	case c.PinnedTo != PinnedNode{}:
+	case c.PinnedTo != PinnedNode{Name: c.PinnedTo.Name}:
 		m.fail("voter %d is restarted, and cannot come back\n%s", id, m)
 	case p.Revision != m.revision && out.tried[m.revision] && !reverts:
 		m.fail("voter %d gets a revision that a member had under a leader\n%s", id, m)
+	case p.Revision == m.revision && !p.Created.Before(m.want.RestartedAt):
+		m.fail("voter %d is restarted although it is up to date\n%s", id, m)
 	case slices.Contains(out.restarted, id):
 		m.fail("voter %d is restarted twice for one revision\n%s", id, m)
 	case !slices.ContainsFunc(s.Actions, is[CheckPod]):
 		m.fail("voter %d is restarted without a dry run\n%s", id, m)
 	}
 	m.checkUpdatedVoters()
-	out.restarted = append(out.restarted, id)
-	out.restarts++
+}
+
+// noteRestart records an action that is executed, if it restarts a voter without a leader.
+func (m *model) noteRestart(s Step, a Action) {
+	if id, stops := stopped(a); stops && s.Check == checkLeaderless && s.Reason == v1alpha1.ReasonReplacingBroken {
+		if m.pods[id].Revision != m.revision { // and not only for a requested restart
+			m.outage.restarted = append(m.outage.restarted, id)
+		}
+		m.outage.restarts++
+	}
 }
 
 // checkUpdatedVoters requires that the updated voters are no majority, and have had time for an election.
