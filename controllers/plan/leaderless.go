@@ -169,12 +169,16 @@ func updatedVoters(o Observation) []member {
 	})
 }
 
-// gateElectionWait requires that no voter is restarting, and that the updated ones have run for long enough. It does not wait for
+// gateElectionWait requires that no member is restarting, and that the updated voters have run for long enough. It does not wait for
 // a Pod that is stuck on a lost node, or for a voter without a disk, because only a leader could replace those.
+//
+// An observer counts, because a voter would get its old revision again while the observer's new Pod starts. One whose Pod
+// could not be created does not.
 func gateElectionWait(o Observation) Finding {
-	restarting := slices.DeleteFunc(voterSet(o), func(m member) bool {
+	restarting := slices.DeleteFunc(append(voterSet(o), observerMembers(o)...), func(m member) bool {
 		shutsDown := m.pod != nil && m.pod.Terminating && !o.onLostNode(m.pod)
-		return !shutsDown && !m.missing(o)
+		staysMissing := m.observer && slices.Contains(o.Memory.WithoutPod, m.id)
+		return !shutsDown && (!m.missing(o) || staysMissing)
 	})
 	if len(restarting) > 0 {
 		return gateOneAtATime(o, restarting)

@@ -29,6 +29,15 @@ func TestLeaderlessHistories(t *testing.T) {
 	t.Logf("%d histories with %d restarts without a leader", count, restarts)
 }
 
+// In these histories a broken observer is being replaced when the first voter is due.
+func TestLeaderlessHistoriesThatOnceFailed(t *testing.T) {
+	for _, seed := range []uint64{769, 1143, 1302} {
+		if _, failure := playLeaderless(seed, Next); failure != "" {
+			t.Errorf("history %d: %s", seed, failure)
+		}
+	}
+}
+
 func TestPlantedBugsWithoutALeaderAreFound(t *testing.T) {
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {

@@ -76,6 +76,7 @@ func TestRestartWithoutALeader(t *testing.T) {
 		"unless it is the stable one":                  restarts(2, triedBefore, stable(newRevision)),
 		"or the previous one":                          restarts(2, triedBefore, func(o *Observation) { o.Memory.Update.PreviousRevision = newRevision }),
 		"nor one that fails on an observer":            nothing(corrected(time.Minute, 1000), crashed("", 1000)),
+		"an observer that restarts goes first":         waits(v1alpha1.ReasonMemberTerminating, pods(func(p *Pod) { p.Terminating, p.TerminatingSince = true, now }, 1000)),
 		"a voter that does not respond is skipped":     restarts(1, unanswering(2)),
 		"and one whose node is silent":                 restarts(1, pods(func(p *Pod) { p.NodeSilent = true }, 2)),
 		"and one whose PVC is being deleted":           restarts(1, deletingClaim(2)),
