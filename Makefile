@@ -86,7 +86,12 @@ docs: ## Build the manual as a site into dist/site, and check its links; SERVE=1
 generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference; tidy the modules that import this one
 	for mod in $$(git grep -l '^replace github.com/kraft-operator/kraft-operator ' -- '*/go.mod'); do go mod tidy -C "$$(dirname $$mod)" || exit; done
 	go generate ./...
+	@$(MAKE) --no-print-directory figures
 	gen=$$(go tool -n controller-gen) && cd docs/examples/controller && $$gen object crd rbac:roleName=manager paths=./... output:crd:dir=config/crd/bases
+
+.PHONY: figures
+figures: ## Write the tables and plots of docs/benchmarks.md and the README from hack/bench/results
+	go run -C hack/bench ./figures -root ../..
 
 .PHONY: manifests
 manifests: generate ## Same as generate, which includes the CRDs and RBAC
@@ -158,7 +163,7 @@ SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumt
 .PHONY: test-unit
 test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
 	$(WITH_ENVTEST) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
-	go test -C hack/bench -vet=off -shuffle=on .
+	go test -C hack/bench -vet=off -shuffle=on . ./figures
 
 .PHONY: test-long
 test-long: ## Run the operator's long specs, and test-core
@@ -266,6 +271,18 @@ bench-readers: SYSTEMS = etcd,nats,ours
 bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during restarts, with etcd and NATS; SYSTEMS=ours skips those
 	go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
 	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
+
+.PHONY: bench-programs
+bench-programs: ## Build the programs that make bench-release runs
+	go build -buildvcs=false -o bin/quorum ./quorum
+	go build -C hack/bench -buildvcs=false -tags=etcd,nats -o ../../bin/bench .
+	go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-fleet ./fleet
+	$(BUILD_ETCD)
+	go build -C hack/bench -buildvcs=false -o ../../bin/bench-nats github.com/nats-io/nats-server/v2
+
+.PHONY: bench-release
+bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=24 (root)
+	@hack/bench/release
 
 .PHONY: bench-scans
 bench-scans: ## Measure one team's writes while other prefixes are loaded beside 100 MB of plain or compressed keys

@@ -4,4 +4,5 @@
 //
 // Read scenarios.go for what is measured, and measure.go and load.go for how. cluster.go starts the
 // processes of a system: floor.go, hashicorp.go, etcd.go or quorum.go. report.go writes the results.
+// The script release measures the published figures, and the program in figures formats them.
 package main

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+)
+
+// column is a system of the benchmark. Systems without one, such as earlier releases, appear nowhere.
+type column struct {
+	system, title string
+	client        string // ours; empty for a peer
+}
+
+func ours(system, client string) column {
+	return column{system: system, title: "quorum, " + client, client: client}
+}
+
+var (
+	// The system "ours" has the client that its scenario chooses.
+	withTables    = ours("ours", "Tables")
+	withFranzGo   = ours("ours", "franz-go")
+	withConsumers = ours("ours", "Kafka consumers")
+	tablesSystem  = ours("ours-tables", "Tables")
+
+	etcd      = column{system: "etcd", title: "etcd"}
+	nats      = column{system: "nats", title: "NATS"}
+	hashicorp = column{system: "hashicorp", title: "hashicorp/raft"}
+
+	writerColumns = []column{withFranzGo, etcd, hashicorp}
+	fanoutColumns = []column{tablesSystem, withConsumers, etcd, nats}
+	gapColumns    = []column{tablesSystem, withFranzGo, etcd}
+	tableColumns  = []column{withTables, etcd}
+)
+
+// row is one figure of one scenario. Its label must be clear without its table, because the summaries repeat it.
+type row struct {
+	label, scenario, unit string
+	columns               []column
+	thousands             bool // the label has s instead of ms, or ms instead of µs
+	higherIsBetter        bool
+}
+
+func figure(columns []column, scenario, unit, label string) row {
+	return row{label: label, scenario: scenario, unit: unit, columns: columns}
+}
+
+func (r row) inThousands() row {
+	r.thousands = true
+	return r
+}
+
+func (r row) asRate() row {
+	r.higherIsBetter = true
+	return r
+}
+
+var readerCounts = []int{10, 100, 1000, 5000}
+
+// series is one figure of the family fanout, by the number of readers.
+type series func(readers int) row
+
+func byReaders(unit, label string) series {
+	return func(readers int) row {
+		return figure(fanoutColumns, fmt.Sprint("fanout=", readers), unit, fmt.Sprintf(label, number(float64(readers))))
+	}
+}
+
+func (s series) inThousands() series {
+	return func(readers int) row { return s(readers).inThousands() }
+}
+
+func (s series) rows() []row {
+	var all []row
+	for _, n := range readerCounts {
+		all = append(all, s(n))
+	}
+	return all
+}
+
+var (
+	delivery     = byReaders("delivery-all-ms", "Time until all of %s readers have a write, ms")
+	readersWrite = byReaders("p99-ms", "Write latency beside %s readers, p99, ms")
+	leaderCPU    = byReaders("leader-us/value", "Leader's CPU per write with %s readers, ms").inThousands()
+	membersCPU   = byReaders("cpu-us/value", "All members' CPU per write with %s readers, ms").inThousands()
+	leaderMemory = byReaders("leader-MiB", "Leader's memory with %s readers, MiB")
+	observerRAM  = byReaders("observer-MiB", "An observer's memory with %s readers, MiB")
+
+	latency    = figure(writerColumns, "writers=1", "p50-ms", "Write latency with one writer, median, ms")
+	throughput = figure(writerColumns, "writers=256", "values/s", "Writes per second with 256 writers").asRate()
+	start      = figure(tableColumns, "start=1000", "first-ms", "Time until 1,000 new readers are current, s").inThousands()
+
+	killed  = figure(gapColumns, "gap=kill", "gap-ms", "Write pause when the leader's process crashes, ms")
+	dropped = figure(gapColumns, "gap=dropped", "gap-ms", "Write pause when the leader's machine dies, ms")
+	frozen  = figure(gapColumns, "gap=silent", "gap-ms", "Write pause when the leader's process hangs, ms")
+	rolled  = figure(gapColumns, "gap=rolling", "gap-ms", "Write pause in a rolling restart, ms")
+
+	staleness = inUpdates("roll-stale-ms", "Staleness in a rolling update under %s, s", true)
+)
+
+// inUpdates returns one figure of the family restart, for each fleet.
+func inUpdates(unit, label string, thousands bool) []row {
+	of := func(scenario, fleet string) row {
+		return row{label: fmt.Sprintf(label, fleet), scenario: scenario, unit: unit, columns: tableColumns, thousands: thousands}
+	}
+	return []row{of("restart=1000", "1,000 readers"), of("restart=5000", "5,000 readers"), of("restart=100m", "500 readers, with voters at 100m of CPU")}
+}
+
+func arrival(scenario, label string) row {
+	return figure(tableColumns, scenario, "arrival-ms", label+", s").inThousands()
+}
+
+// table is a block of docs/benchmarks.md. All its rows have the same columns.
+type table struct {
+	name string
+	rows []row
+}
+
+var tables = []table{
+	{name: "writes", rows: []row{
+		latency,
+		figure(writerColumns, "writers=1", "p99-ms", "Write latency with one writer, p99, ms"),
+		throughput,
+		figure(writerColumns, "writers=256", "p99-ms", "Write latency with 256 writers, p99, ms"),
+	}},
+	{name: "keys", rows: []row{
+		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
+		figure(tableColumns, "table=cas16", "ops/s", "Compare-and-sets per second with 16 clients on 16 keys").asRate(),
+	}},
+	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000), readersWrite(5000)})},
+	{name: "links", rows: []row{
+		arrival("link=near100", "100 KiB to 100 readers that are 10 ms away"),
+		arrival("link=far150", "100 KiB to 150 readers that are 40 ms away"),
+		arrival("link=slow80", "500 KiB to 80 readers that each receive 5 Mbit/s"),
+		arrival("link=tables30", "1.5 MiB to 30 readers, from voters with 20 Mbit/s"),
+		figure(tableColumns, "link=tables30", "small-p99-ms", "Latency of small writes while those 30 readers download, p99, ms"),
+		arrival("link=tables300", "1.5 MiB to 300 readers, from voters with 100 Mbit/s"),
+		figure(tableColumns, "link=tables300", "small-p99-ms", "Latency of small writes while those 300 readers download, p99, ms"),
+		arrival("link=observers10", "768 KiB to 10 observers, from voters with 20 Mbit/s"),
+	}},
+	{name: "start", rows: []row{
+		start,
+		figure(tableColumns, "start=100m", "first-ms", "Time until 500 new readers are current, with voters at 100m of CPU, s").inThousands(),
+		figure(tableColumns, "shared=rewrites", "rewritten-ms", "50 readers load 1 MB that was rewritten 19 times, ms"),
+		figure(tableColumns, "table=load", "load-ms", "One reader loads 10,000 keys right after 500,000 writes, ms"),
+		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
+	}},
+	{name: "pauses", rows: []row{rolled, killed, dropped, frozen}},
+	{name: "updates", rows: slices.Concat(staleness, inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false))},
+	{name: "cost", rows: []row{
+		membersCPU(10), membersCPU(1000), membersCPU(5000), leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),
+	}},
+	{name: "write-cost", rows: []row{
+		figure(writerColumns, "writers=1", "cpu-us/value", "All members' CPU per write with one writer, µs"),
+		figure(writerColumns, "writers=256", "cpu-us/value", "All members' CPU per write with 256 writers, µs"),
+	}},
+	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
+}
+
+// highlights are the rows of the README, each with the first of its columns and etcd.
+var highlights = slices.Concat([]row{latency, throughput, delivery(1000), start, killed, dropped, frozen}, staleness)
+
+// operatorRows are the figures of `make bench-operator`.
+var operatorRows = []row{
+	{unit: "quorums", label: "Quorums"},
+	{unit: "operator-%core", label: "CPU while idle, % of a core"},
+	{unit: "operator-MB", label: "Memory, MB"},
+	{unit: "idle-requests/min", label: "Requests to the API server per minute while idle"},
+	{unit: "new-pod-max-s", label: "Longest reaction to a change while a member hangs in a fifth of the quorums, s"},
+}

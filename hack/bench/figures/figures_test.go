@@ -1,0 +1,79 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func parsed(t *testing.T, text string) *results {
+	t.Helper()
+	r, err := parseResults(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestTableHasMediansAndFailures(t *testing.T) {
+	r := parsed(t, `
+BenchmarkLog/gap=kill/system=ours-tables 1 90 gap-ms
+BenchmarkLog/gap=kill/system=ours-tables 1 10 gap-ms
+BenchmarkLog/gap=kill/system=ours-tables 1 20 gap-ms
+BenchmarkLog/gap=kill/system=0.7.0 1 5 gap-ms
+BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
+--- FAIL: BenchmarkLog/gap=kill/system=etcd failed
+--- FAIL: BenchmarkLog/gap=silent/system=ours too slow`)
+	want := `| Measurement | quorum, Tables | quorum, franz-go | etcd | Rounds |
+|---|--:|--:|--:|--:|
+| Write pause when the leader's process crashes, ms | 20 | – | 1,200 (failed in some rounds) | 3 |
+| Write pause when the leader's process hangs, ms | – | too slow | – | 1 |
+`
+	if diff := cmp.Diff(want, r.blocks()["pauses"]); diff != "" {
+		t.Error(diff)
+	}
+	if got := r.blocks()["operator"]; got != "" {
+		t.Errorf("without its results, the operator's block is %q", got)
+	}
+}
+
+func TestBehindRanksByTheBestPeer(t *testing.T) {
+	r := parsed(t, `
+BenchmarkLog/writers=1/system=ours 1 1 p50-ms
+BenchmarkLog/writers=1/system=etcd 1 2 p50-ms
+BenchmarkLog/writers=256/system=ours 1 100 values/s
+BenchmarkLog/writers=256/system=etcd 1 150 values/s
+BenchmarkLog/writers=256/system=hashicorp 1 200 values/s
+BenchmarkLog/fanout=10/system=ours 1 30 delivery-all-ms
+BenchmarkLog/fanout=10/system=nats 1 10 delivery-all-ms
+BenchmarkLog/fanout=100/system=ours 1 40 delivery-all-ms
+BenchmarkLog/fanout=100/system=nats 1 10 delivery-all-ms
+--- FAIL: BenchmarkLog/start=1000/system=ours too slow
+BenchmarkLog/start=1000/system=etcd 1 7000 first-ms`)
+	want := `| Measurement | Our client | Best peer | quorum | Peer | Factor |
+|---|---|---|--:|--:|--:|
+| Time until 1,000 new readers are current, s | Tables | etcd | too slow | 7.0 | – |
+| Time until all of 100 readers have a write, ms | Kafka consumers | NATS | 40 | 10 | 4.0 |
+| Writes per second with 256 writers | franz-go | hashicorp/raft | 100 | 200 | 2.0 |
+`
+	if diff := cmp.Diff(want, r.behind(8)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestFillReplacesOnlyWhatIsMarked(t *testing.T) {
+	blocks := map[string]string{"a": "new\n"}
+	got, err := fill("before\n<!-- make figures: a -->\nold\n<!-- end -->\nafter", blocks)
+	if want := "before\n<!-- make figures: a -->\n\nnew\n\n<!-- end -->\nafter"; err != nil || got != want {
+		t.Errorf("got %q and %v, want %q", got, err, want)
+	}
+	for want, page := range map[string]string{
+		`no block "b"`: "<!-- make figures: b -->\n<!-- end -->",
+		`"a" has no`:   "<!-- make figures: a -->\nprose\n<!-- make figures: a -->\n<!-- end -->",
+	} {
+		if _, err := fill(page, blocks); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"html"
+	"image/color"
+	"math"
+	"strings"
+
+	"gonum.org/v1/plot"
+	"gonum.org/v1/plot/font"
+	"gonum.org/v1/plot/plotter"
+	"gonum.org/v1/plot/text"
+	"gonum.org/v1/plot/vg"
+	"gonum.org/v1/plot/vg/draw"
+	"gonum.org/v1/plot/vg/vgsvg"
+)
+
+type chart struct {
+	file, title string
+	draw        func(*plot.Plot, *results) error
+}
+
+var charts = []chart{
+	{file: "leader-cpu.svg", title: "The leader's CPU time per write", draw: leaderCPU.drawLines},
+	{file: "delivery.svg", title: "Time until all readers have a write", draw: delivery.drawLines},
+	{file: "write-pause.svg", title: "Longest write pause", draw: drawPauses},
+}
+
+// ink is a color for light pages, and its replacement on dark ones.
+type ink struct{ light, dark uint32 }
+
+func (i ink) RGBA() (r, g, b, a uint32) {
+	return (i.light >> 16 & 0xff) * 0x101, (i.light >> 8 & 0xff) * 0x101, (i.light & 0xff) * 0x101, 0xffff
+}
+
+var (
+	paper   = ink{light: 0xffffff, dark: 0x1b1f27}
+	writing = ink{light: 0x1f2328, dark: 0xf0f6fc}
+	ruling  = ink{light: 0xd1d9e0, dark: 0x3d444d}
+	blue    = ink{light: 0x0969da, dark: 0x58a6ff}
+	teal    = ink{light: 0x1b8a8f, dark: 0x56d4dd}
+	orange  = ink{light: 0xbc4c00, dark: 0xffa657}
+	gray    = ink{light: 0x6e7781, dark: 0xa8b1bb}
+	inks    = []ink{paper, writing, ruling, blue, teal, orange, gray}
+)
+
+// glyphs differ in shape too, for readers who cannot tell the colors apart.
+var glyphs = map[string]draw.GlyphStyle{
+	tablesSystem.system:  {Color: blue, Radius: 4, Shape: draw.CircleGlyph{}},
+	withConsumers.system: {Color: teal, Radius: 5, Shape: draw.PyramidGlyph{}},
+	etcd.system:          {Color: orange, Radius: 4, Shape: draw.BoxGlyph{}},
+	nats.system:          {Color: gray, Radius: 4, Shape: draw.RingGlyph{}},
+}
+
+func sans(size vg.Length) font.Font {
+	return font.Font{Typeface: "Liberation", Variant: "Sans", Size: size}
+}
+
+func setStyle(size vg.Length, styles ...*text.Style) {
+	for _, s := range styles {
+		s.Font, s.Color = sans(size), writing
+	}
+}
+
+const width, height, margin, legendWidth = 600, 280, 10, 195 // in points
+
+func (c chart) render(r *results) (string, error) {
+	p := plot.New()
+	p.Title.Text, p.Title.Padding = c.title, margin
+	p.BackgroundColor = color.Transparent
+	setStyle(13, &p.Title.TextStyle)
+	setStyle(11, &p.Legend.TextStyle)
+	for _, axis := range []*plot.Axis{&p.X, &p.Y} {
+		setStyle(11, &axis.Label.TextStyle, &axis.Tick.Label)
+		axis.Color, axis.Tick.Color, axis.Label.Padding = ruling, ruling, 4
+	}
+	grid := plotter.NewGrid()
+	grid.Vertical.Color, grid.Horizontal.Color = ruling, ruling
+	p.Add(grid)
+	if err := c.draw(p, r); err != nil {
+		return "", err
+	}
+
+	svg := vgsvg.New(width, height)
+	page := draw.New(svg)
+	page.SetColor(paper) // a page's theme can differ from the browser's, so the plot has its own background
+	page.Fill(page.Path())
+	legend := p.Legend // beside the plot, where it can hide no point
+	p.Legend = plot.NewLegend()
+	p.Draw(draw.Crop(page, margin, -legendWidth, margin, -margin))
+	legend.Top, legend.Left, legend.Padding = true, true, 6
+	legend.Draw(draw.Crop(page, width-legendWidth+margin, 0, 0, -4*margin))
+	var out strings.Builder
+	if _, err := svg.WriteTo(&out); err != nil {
+		return "", err
+	}
+	return strings.Replace(out.String(), "<g ", c.head()+"<g ", 1), nil
+}
+
+// head is the title for screen readers, and the style sheet that vgsvg cannot write.
+func (c chart) head() string {
+	var s strings.Builder
+	fmt.Fprintf(&s, "<title>%s</title>\n<style>\n", html.EscapeString(c.title))
+	s.WriteString("text { font-family: Helvetica, Arial, \"Liberation Sans\", sans-serif !important }\n@media (prefers-color-scheme: dark) {\n")
+	for _, i := range inks {
+		for _, property := range []string{"fill", "stroke"} {
+			fmt.Fprintf(&s, "[style*=\"%s:#%06X\"] { %[1]s: #%06[3]X !important }\n", property, i.light, i.dark)
+		}
+	}
+	return s.String() + "}\n</style>\n"
+}
+
+var errNoResults = errors.New("the results have none of its figures: run make bench-release")
+
+// logarithmic makes the axis span whole powers of ten.
+func logarithmic(axis *plot.Axis, label string) {
+	low, high := int(math.Floor(math.Log10(axis.Min))), int(math.Floor(math.Log10(axis.Max)))+1
+	var ticks plot.ConstantTicks
+	for power := low; power <= high; power++ {
+		ticks = append(ticks, plot.Tick{Value: math.Pow10(power), Label: strings.TrimSuffix(number(math.Pow10(power)), ".0")})
+	}
+	axis.Min, axis.Max = math.Pow10(low), math.Pow10(high)
+	axis.Scale, axis.Tick.Marker, axis.Label.Text = plot.LogScale{}, ticks, label
+}
+
+const millisecondsLabel = "ms, log scale"
+
+func (s series) drawLines(p *plot.Plot, r *results) error {
+	drawn := false
+	for _, c := range fanoutColumns {
+		var points plotter.XYs
+		for _, readers := range readerCounts {
+			if value, _ := r.median(s(readers), c.system); value > 0 {
+				points = append(points, plotter.XY{X: float64(readers), Y: value})
+			}
+		}
+		if len(points) == 0 {
+			continue
+		}
+		line, dots, err := plotter.NewLinePoints(points)
+		if err != nil {
+			return err
+		}
+		dots.GlyphStyle = glyphs[c.system]
+		line.Color, line.Width = dots.Color, 1.5
+		p.Add(line, dots)
+		p.Legend.Add(c.title, line, dots)
+		drawn = true
+	}
+	if !drawn {
+		return errNoResults
+	}
+	var ticks plot.ConstantTicks
+	for _, readers := range readerCounts {
+		ticks = append(ticks, plot.Tick{Value: float64(readers), Label: number(float64(readers))})
+	}
+	p.X.Min, p.X.Max = ticks[0].Value, ticks[len(ticks)-1].Value
+	p.X.Scale, p.X.Tick.Marker, p.X.Label.Text = plot.LogScale{}, ticks, "Readers"
+	logarithmic(&p.Y, millisecondsLabel)
+	return nil
+}
+
+func drawPauses(p *plot.Plot, r *results) error {
+	events := []row{frozen, dropped, killed, rolled} // from the bottom up
+	p.NominalY("Process hangs", "Machine dies", "Process crashes", "Rolling restart")
+	drawn := false
+	for i, c := range gapColumns {
+		var points plotter.XYs
+		for y, event := range events {
+			if value, _ := r.median(event, c.system); value > 0 {
+				points = append(points, plotter.XY{X: value, Y: float64(y) + float64(1-i)/5}) // apart, so that equal values stay visible
+			}
+		}
+		if len(points) == 0 {
+			continue
+		}
+		dots, err := plotter.NewScatter(points)
+		if err != nil {
+			return err
+		}
+		dots.GlyphStyle = glyphs[c.system]
+		p.Add(dots)
+		p.Legend.Add(c.title, dots)
+		drawn = true
+	}
+	if !drawn {
+		return errNoResults
+	}
+	p.Y.Min, p.Y.Max = -0.5, float64(len(events))-0.5
+	p.X.Padding, p.Y.Padding = 0, margin
+	logarithmic(&p.X, millisecondsLabel)
+	return nil
+}

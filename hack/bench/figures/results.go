@@ -1,0 +1,106 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// results are the lines of Go's benchmark format that the benchmarks have written.
+type results struct {
+	setup    map[string]string             // the machine and the versions
+	values   map[turn]map[string][]float64 // by unit, one for each round
+	rounds   map[turn]int                  // including those that failed
+	failures map[turn]string               // "failed" or "too slow"
+}
+
+// turn is one system in one scenario.
+type turn struct{ scenario, system string }
+
+// operatorTurn stands for the line of `make bench-operator`.
+var operatorTurn = turn{scenario: "operator", system: "ours"}
+
+func readResults(dir string) (*results, error) {
+	quorum, err := os.ReadFile(filepath.Join(dir, "quorum.txt"))
+	if err != nil {
+		return nil, fmt.Errorf("%w: make bench-release writes it", err)
+	}
+	operator, err := os.ReadFile(filepath.Join(dir, "operator.txt"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return parseResults(string(quorum) + "\n" + string(operator))
+}
+
+func parseResults(text string) (*results, error) {
+	r := &results{setup: map[string]string{}, values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{}}
+	for line := range strings.Lines(text) {
+		if err := r.add(strings.TrimSpace(line)); err != nil {
+			return nil, fmt.Errorf("the results' line %q: %w", strings.TrimSpace(line), err)
+		}
+	}
+	return r, nil
+}
+
+func (r *results) add(line string) error {
+	if rest, failed := strings.CutPrefix(line, "--- FAIL: "); failed {
+		name, outcome, _ := strings.Cut(rest, " ")
+		t := turnOf(name)
+		r.rounds[t]++
+		r.failures[t] = outcome
+		return nil
+	}
+	if !strings.HasPrefix(line, "Benchmark") {
+		if key, value, found := strings.Cut(line, ": "); found {
+			r.setup[key] = value
+		}
+		return nil
+	}
+	fields := strings.Fields(line)
+	if len(fields)%2 != 0 {
+		return errors.New("want a name, a count, and pairs of a value and a unit")
+	}
+	t := turnOf(fields[0])
+	r.rounds[t]++
+	if r.values[t] == nil {
+		r.values[t] = map[string][]float64{}
+	}
+	for pair := range slices.Chunk(fields[2:], 2) {
+		value, err := strconv.ParseFloat(pair[0], 64)
+		if err != nil {
+			return err
+		}
+		if !math.IsNaN(value) {
+			r.values[t][pair[1]] = append(r.values[t][pair[1]], value)
+		}
+	}
+	return nil
+}
+
+func turnOf(name string) turn {
+	rest, found := strings.CutPrefix(name, "BenchmarkLog/")
+	if !found {
+		return operatorTurn
+	}
+	scenario, system, _ := strings.Cut(rest, "/system=")
+	return turn{scenario: scenario, system: system}
+}
+
+// median returns the row's figure for a system, in the row's own unit.
+func (r *results) median(of row, system string) (value float64, measured bool) {
+	sorted := slices.Sorted(slices.Values(r.values[turn{scenario: of.scenario, system: system}][of.unit]))
+	if len(sorted) == 0 {
+		return 0, false
+	}
+	value = (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+	if of.thousands {
+		value /= 1000
+	}
+	return value, true
+}

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// blocks returns the Markdown for each marker. A block without results is empty.
+func (r *results) blocks() map[string]string {
+	blocks := map[string]string{
+		"setup":        r.machine() + r.versions(),
+		"machine":      r.machine(),
+		"highlights":   r.highlights(),
+		"behind":       r.behind(8),
+		"behind-short": r.behind(3),
+		"operator":     r.operator(),
+	}
+	for _, t := range tables {
+		blocks[t.name] = r.table(t)
+	}
+	return blocks
+}
+
+func (r *results) machine() string {
+	s := r.setup
+	return fmt.Sprintf("Version %s was measured on %s cores (%s), with Linux %s and %s.\n", s["quorum"], s["cores"], s["cpu"], s["linux"], s["filesystem"])
+}
+
+func (r *results) versions() string {
+	s := r.setup
+	return fmt.Sprintf("The peers are etcd %s, NATS %s and hashicorp/raft %s, and the Kafka client is franz-go %s. Go %s built the quorum.\n",
+		s["etcd"], s["nats"], s["hashicorp-raft"], s["franz-go"], s["go"])
+}
+
+const notMeasured = "–"
+
+func (r *results) cell(of row, c column) string {
+	t := turn{scenario: of.scenario, system: c.system}
+	value, measured := r.median(of, c.system)
+	switch failure := r.failures[t]; {
+	case !measured:
+		return cmp.Or(failure, notMeasured)
+	case failure != "":
+		return fmt.Sprintf("%s (%s in some rounds)", number(value), failure)
+	}
+	return number(value)
+}
+
+func (r *results) table(t table) string {
+	columns := t.rows[0].columns
+	head := []string{"Measurement"}
+	for _, c := range columns {
+		head = append(head, c.title)
+	}
+	var lines [][]string
+	for _, each := range t.rows {
+		line, rounds := []string{each.label}, 0
+		for _, c := range columns {
+			line = append(line, r.cell(each, c))
+			rounds = max(rounds, r.rounds[turn{scenario: each.scenario, system: c.system}])
+		}
+		if rounds > 0 {
+			lines = append(lines, append(line, strconv.Itoa(rounds)))
+		}
+	}
+	return markdown(append(head, "Rounds"), lines, 1)
+}
+
+func (r *results) highlights() string {
+	var lines [][]string
+	for _, each := range highlights {
+		own := each.columns[0]
+		if text := r.cell(each, own); text != notMeasured {
+			lines = append(lines, []string{each.label, own.client, text, r.cell(each, etcd)})
+		}
+	}
+	return markdown([]string{"Measurement", "Our client", "quorum", "etcd"}, lines, 2)
+}
+
+// deficit is a figure in which a peer is better.
+type deficit struct {
+	row        row
+	ours, peer column
+	factor     float64 // infinite if ours has failed
+}
+
+// noise is the factor below which two systems count as equal.
+const noise = 1.1
+
+// deficits compares each of our columns with each peer.
+func (r *results) deficits(of row) []deficit {
+	var all []deficit
+	for _, own := range of.columns {
+		for _, peer := range of.columns {
+			theirs, compared := r.median(of, peer.system)
+			if own.client == "" || peer.client != "" || !compared || theirs <= 0 {
+				continue
+			}
+			value, measured := r.median(of, own.system)
+			factor := value / theirs
+			switch {
+			case !measured && r.failures[turn{scenario: of.scenario, system: own.system}] == "":
+				continue
+			case !measured:
+				factor = math.Inf(1)
+			case of.higherIsBetter:
+				factor = theirs / value
+			}
+			if factor >= noise {
+				all = append(all, deficit{row: of, ours: own, peer: peer, factor: factor})
+			}
+		}
+	}
+	return all
+}
+
+// behind lists the largest deficits. It keeps only the largest of each scenario, and of each figure in a family of scenarios, so
+// that one weakness does not hide the others.
+func (r *results) behind(limit int) string {
+	var all []deficit
+	for _, t := range tables {
+		for _, each := range t.rows {
+			all = append(all, r.deficits(each)...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b deficit) int { return cmp.Compare(b.factor, a.factor) })
+	var lines [][]string
+	listed := map[string]bool{}
+	for _, d := range all {
+		family, _, _ := strings.Cut(d.row.scenario, "=")
+		kind := family + " " + d.row.unit
+		if listed[kind] || listed[d.row.scenario] || len(lines) == limit {
+			continue
+		}
+		listed[kind], listed[d.row.scenario] = true, true
+		factor := notMeasured
+		if !math.IsInf(d.factor, 1) {
+			factor = fmt.Sprintf("%.1f", d.factor)
+		}
+		lines = append(lines, []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor})
+	}
+	return markdown([]string{"Measurement", "Our client", "Best peer", "quorum", "Peer", "Factor"}, lines, 3)
+}
+
+func (r *results) operator() string {
+	var lines [][]string
+	for _, each := range operatorRows {
+		each.scenario = operatorTurn.scenario
+		if value, measured := r.median(each, operatorTurn.system); measured {
+			lines = append(lines, []string{each.label, number(value)})
+		}
+	}
+	return markdown([]string{"Measurement, with simulated members", "Operator"}, lines, 1)
+}
+
+// markdown formats a table whose first textColumns are words, and whose others are numbers. Without lines it returns nothing.
+func markdown(head []string, lines [][]string, textColumns int) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "| %s |\n", strings.Join(head, " | "))
+	fmt.Fprintf(&text, "|%s%s\n", strings.Repeat("---|", textColumns), strings.Repeat("--:|", len(head)-textColumns))
+	for _, line := range lines {
+		fmt.Fprintf(&text, "| %s |\n", strings.Join(line, " | "))
+	}
+	return text.String()
+}
+
+// number has two significant digits below 10, and no decimals from there on.
+func number(value float64) string {
+	switch {
+	case value == 0:
+		return "0"
+	case value < 0.995:
+		return strconv.FormatFloat(value, 'f', 2, 64)
+	case value < 9.95:
+		return strconv.FormatFloat(value, 'f', 1, 64)
+	}
+	text := strconv.FormatFloat(value, 'f', 0, 64)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
