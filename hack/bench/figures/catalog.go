@@ -139,6 +139,7 @@ var tables = []table{
 	}},
 	{name: "start", rows: []row{
 		start,
+		figure(tableColumns, "restart=5000", "first-ms", "Time until 5,000 new readers are current, s").inThousands(),
 		figure(tableColumns, "start=100m", "first-ms", "Time until 500 new readers are current, with voters at 100m of CPU, s").inThousands(),
 		figure(tableColumns, "shared=rewrites", "rewritten-ms", "50 readers load 1 MB that was rewritten 19 times, ms"),
 		figure(tableColumns, "table=load", "load-ms", "One reader loads 10,000 keys right after 500,000 writes, ms"),

@@ -114,14 +114,14 @@ func (c chart) head() string {
 
 var errNoResults = errors.New("the results have none of its figures: run make bench-release")
 
-// logarithmic makes the axis span whole powers of ten.
+// logarithmic starts the axis at a power of ten, and leaves some room after the largest value.
 func logarithmic(axis *plot.Axis, label string) {
-	low, high := int(math.Floor(math.Log10(axis.Min))), int(math.Floor(math.Log10(axis.Max)))+1
+	low := int(math.Floor(math.Log10(axis.Min)))
+	axis.Min, axis.Max = math.Pow10(low), 2*axis.Max
 	var ticks plot.ConstantTicks
-	for power := low; power <= high; power++ {
+	for power := low; math.Pow10(power) <= axis.Max; power++ {
 		ticks = append(ticks, plot.Tick{Value: math.Pow10(power), Label: strings.TrimSuffix(number(math.Pow10(power)), ".0")})
 	}
-	axis.Min, axis.Max = math.Pow10(low), math.Pow10(high)
 	axis.Scale, axis.Tick.Marker, axis.Label.Text = plot.LogScale{}, ticks, label
 }
 
