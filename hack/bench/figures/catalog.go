@@ -126,7 +126,7 @@ var tables = []table{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
 		figure(tableColumns, "table=cas16", "ops/s", "Compare-and-sets per second with 16 clients on 16 keys").asRate(),
 	}},
-	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000), readersWrite(5000)})},
+	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000)})},
 	{name: "links", rows: []row{
 		arrival("link=near100", "100 KiB to 100 readers that are 10 ms away"),
 		arrival("link=far150", "100 KiB to 150 readers that are 40 ms away"),
@@ -157,8 +157,8 @@ var tables = []table{
 	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
 }
 
-// highlights are the rows of the README, each with the first of its columns and etcd.
-var highlights = slices.Concat([]row{latency, throughput, delivery(1000), start, killed, dropped, frozen}, staleness)
+// highlights are the rows of the README, each with the first of its columns, etcd and NATS.
+var highlights = slices.Concat([]row{latency, throughput, delivery(1000), membersCPU(1000), start, killed, dropped, frozen}, staleness)
 
 // operatorRows are the figures of `make bench-operator`.
 var operatorRows = []row{

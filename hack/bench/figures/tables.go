@@ -15,7 +15,7 @@ func (r *results) blocks() map[string]string {
 		"setup":        r.machine() + r.versions(),
 		"machine":      r.machine(),
 		"highlights":   r.highlights(),
-		"behind":       r.behind(8),
+		"behind":       r.behind(math.MaxInt),
 		"behind-short": r.behind(3),
 		"operator":     r.operator(),
 	}
@@ -75,10 +75,11 @@ func (r *results) highlights() string {
 	for _, each := range highlights {
 		own := each.columns[0]
 		if text := r.cell(each, own); text != notMeasured {
-			lines = append(lines, []string{each.label, own.client, text, r.cell(each, etcd)})
+			rounds := r.rounds[turn{scenario: each.scenario, system: own.system}]
+			lines = append(lines, []string{each.label, own.client, text, r.cell(each, etcd), r.cell(each, nats), strconv.Itoa(rounds)})
 		}
 	}
-	return markdown([]string{"Measurement", "Our client", "quorum", "etcd"}, lines, 2)
+	return markdown([]string{"Measurement", "Our client", "quorum", "etcd", "NATS", "Rounds"}, lines, 2)
 }
 
 // deficit is a figure in which a peer is better.
