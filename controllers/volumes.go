@@ -106,7 +106,10 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string, ju
 		// No node has the volume's labels. But a node that has registered again lacks the storage driver's
 		// label until the driver starts, so also look for the node by name.
 		host := where[named].Values[0]
-		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err == nil && len(nodes.Items) == 0 {
+		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err != nil {
+			return unreadable(err)
+		}
+		if len(nodes.Items) == 0 {
 			return plan.PinnedNode{Name: host, Gone: true}
 		}
 	case 1:

@@ -64,6 +64,26 @@ func TestOnlyAReadThatMaySucceedLaterLeavesTheNodeUnknown(t *testing.T) {
 	}
 }
 
+// Any other result would start the wait for a deleted Node again.
+func TestAFailedSearchByNameLeavesTheNodeUnknown(t *testing.T) {
+	onHost := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{"deleted"}}
+	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}, Spec: corev1.PersistentVolumeSpec{
+		NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
+			NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{onHost}}},
+		}},
+	}}
+	failByName := func(_ context.Context, _ client.WithWatch, _ client.ObjectList, options ...client.ListOption) error {
+		if _, byName := options[0].(client.MatchingFields); byName {
+			return context.DeadlineExceeded
+		}
+		return nil
+	}
+	r := &MetadataQuorumReconciler{APIReader: fake.NewClientBuilder().WithObjects(volume).WithInterceptorFuncs(interceptor.Funcs{List: failByName}).Build()}
+	if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{Unknown: true}) {
+		t.Errorf("the volume is pinned to %+v, want an unknown node", got)
+	}
+}
+
 func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 	type term = []corev1.NodeSelectorRequirement
 	in := func(key string, values ...string) corev1.NodeSelectorRequirement {
