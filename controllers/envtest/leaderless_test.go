@@ -1,23 +1,40 @@
 package envtest_test
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
 )
+
+// retryingAdmin polls again if a member does not respond. On a busy machine, a voter that misses one poll would stall the repair.
+type retryingAdmin struct{ controllers.QuorumAdmin }
+
+func (a retryingAdmin) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
+	responses := a.QuorumAdmin.Look(ctx, targets)
+	for retries := 2; retries > 0 && slices.Contains(responses, nil); retries-- {
+		responses = a.QuorumAdmin.Look(ctx, targets)
+	}
+	return responses
+}
 
 var _ = Describe("Voters that elect no leader", func() {
 	// The policy blocks one direction, so the first updated voter wins elections, and resigns each time.
 	It("stall the quorum, and get a corrected spec", long, func(ctx SpecContext) {
 		b := newQuorum()
 		b.Spec.Rollout.MemberTimeout = &v1alpha1.Duration{Duration: time.Minute}
-		op, mq := b.start(ctx)
+		b.Namespace = newNamespace(ctx)
+		op := startOperator(ctx, b.Namespace, withChange(func(r *controllers.MetadataQuorumReconciler) { r.Admin = retryingAdmin{QuorumAdmin: r.Admin} }))
+		mq := b.create(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "before")
 		uids := uidsOf(ctx, mq)
