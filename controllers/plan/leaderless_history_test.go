@@ -29,9 +29,11 @@ func TestLeaderlessHistories(t *testing.T) {
 	t.Logf("%d histories with %d restarts without a leader", count, restarts)
 }
 
-// In these histories a broken observer is being replaced when the first voter is due.
 func TestLeaderlessHistoriesThatOnceFailed(t *testing.T) {
-	for _, seed := range []uint64{769, 1143, 1302} {
+	for _, seed := range []uint64{
+		769, 1143, 1302, // a broken observer is being replaced when the first voter is due
+		5730, // the canary has yet to join the voter set, and a voter is cut off
+	} {
 		if _, failure := playLeaderless(seed, Next); failure != "" {
 			t.Errorf("history %d: %s", seed, failure)
 		}

@@ -190,7 +190,10 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 	// While such an observer is down, or one has no PVC, the observers' PDB allows no eviction, so delete the Pod
 	// instead. That is safe, because a drain cannot evict another observer either.
 	all := observerMembers(o)
-	spent := m.observer && (len(all) < int(o.Want.Observers) || slices.ContainsFunc(all, o.downAnyway))
+	spent := len(all) < int(o.Want.Observers) || slices.ContainsFunc(all, o.downAnyway)
+	if !m.observer { // it has yet to join the voter set, and the voters' PDB covers it
+		spent = slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.pod == nil || !voter.pod.Ready })
+	}
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %s", o.podName(m.id)), m.pod.Ready && !spent)
 }
 
