@@ -28,12 +28,13 @@ func (r *reader) redirect(ctx context.Context, node int32) error {
 	next := t.members[node]
 	// A load is better done at one member. A reader that is redirected although it has asked to stay must leave.
 	following := r.ofTable && r.served && !r.isBehind()
-	readsOn := following && r.settled && r.conn.versions.Standbys && !r.stays()
+	readsOn := following && r.state.hasMember() && r.conn.versions.Standbys && !r.stays()
 	// A new Table can still load where it is if the next member is too slow, which spares the leader.
-	waitsHere := r.unplaced
-	r.unplaced = false
-	if !readsOn && !waitsHere {
-		r.unsettle()
+	waitsHere := r.state == atFirstMember
+	if readsOn || waitsHere {
+		r.enter(settled)
+	} else {
+		r.enter(atLeader)
 	}
 	switch {
 	case next == "":
@@ -99,10 +100,13 @@ func (r *reader) continueMove(ctx context.Context) {
 	}
 	if got.err != nil {
 		r.stayUntil = time.Now().Add(jitter(stayFor))
-		r.settled = r.settled && r.conn.versions.Standbys
+		if r.state.hasMember() && !r.conn.versions.Standbys {
+			r.enter(atLeader) // a member before 0.7.0 would redirect the reader again
+		}
 		return
 	}
-	r.settled, r.stayUntil = true, time.Time{}
+	r.enter(settled)
+	r.stayUntil = time.Time{}
 }
 
 func (m *move) await(ctx context.Context) (got acquired, done bool) {
@@ -123,7 +127,7 @@ func (m *move) await(ctx context.Context) (got acquired, done bool) {
 func (r *reader) use(k *conn) {
 	old := r.conn
 	r.conn = k
-	r.unsettle()
+	r.enter(atLeader)
 	if old != nil && (!r.ofTable || !r.requester.session.keepAsStandby(old, r, k.address)) {
 		_ = old.Close()
 	}

@@ -12,6 +12,7 @@ import (
 // A reader starts at the leader, or a Table's reader at the member that it has reached first (relay.go), and follows redirects
 // (reader_move.go). It settles at any member but the leader, and a Table's reader also there. A settled reader stays at its member
 // through elections. When that member fails or lags, it goes to the member of the session's standby connection, or else to the leader.
+// reader_state.go has the table of these states.
 
 // stayFor is how long a reader accepts no redirect after a write or a failure. It stays for at least half of that time. The rest
 // is random, so that a fleet does not move all at once.
@@ -19,23 +20,16 @@ const stayFor = 30 * time.Second
 
 // route is where a reader fetches.
 type route struct {
-	settled    bool      // the reader fetches on its connection, even if the leader changes
-	unplaced   bool      // the reader has settled at a member of its own choice, which has not responded to a Fetch yet
+	state    routeState
+	election election // set while the state awaits one
+	named    topology // has a leader if the reader's member has named one in a response, which saves a Metadata request
+
 	move       *move     // nil unless a connection to the next member is on its way
 	stayUntil  time.Time // a redirect might lead to a member that has just failed
 	served     bool      // some member has served a Fetch
 	fellBack   bool      // the reader has left a failed member, and has not fetched since
 	redirects  int       // consecutive redirects
 	rejections int       // consecutive responses NOT_LEADER_OR_FOLLOWER
-	election   election
-}
-
-// election is one that the member of a settled reader has not confirmed yet.
-type election struct {
-	noticed time.Time // zero: there is none
-	deposed bool      // the member led before it
-	decided bool      // another member has named the new leader
-	named   topology  // has a leader if the member has named one in a Fetch response, which saves a Metadata request
 }
 
 // preferLeader makes the reader fetch from the leader for a while. Any goroutine may call it.
@@ -49,18 +43,16 @@ func (r *reader) prefersLeader() bool {
 // stays reports whether the reader asks its member not to redirect it.
 func (r *reader) stays() bool { return r.move != nil || time.Now().Before(r.stayUntil) }
 
-func (r *reader) unsettle() { r.settled, r.unplaced, r.election = false, false, election{} }
-
 // attempt fetches once, and follows redirects.
 func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	if r.prefersLeader() || r.position.cluster != r.requester.session.topology().cluster {
 		r.cancelMove()
-		r.unsettle()
+		r.enter(atLeader)
 	}
 	r.continueMove(ctx)
-	fetch := r.atLeader
-	if r.settled {
-		fetch = r.atMember
+	fetch := r.fetchAtLeader
+	if r.state.hasMember() {
+		fetch = r.fetchAtMember
 	}
 	epoch := r.position.epoch
 	p, err := fetch(ctx)
@@ -75,7 +67,10 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 		}
 		return r.attempt(ctx)
 	}
-	r.redirects, r.served, r.unplaced = 0, true, false
+	r.redirects, r.served = 0, true
+	if r.state == atFirstMember {
+		r.enter(settled)
+	}
 	f, err := r.parse(p)
 	// A member that has more records than it sent is busy with other scans, and does not lag.
 	lags := r.position.offset == f.from && f.end <= f.from && r.isBehind()
@@ -89,10 +84,12 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 }
 
 // isAtLeader reports whether the reader's connection is to the member that has led last, as far as the session knows.
-func (r *reader) isAtLeader() bool { return !r.settled || r.requester.session.ledLast(r.conn.address) }
+func (r *reader) isAtLeader() bool {
+	return !r.state.hasMember() || r.requester.session.ledLast(r.conn.address)
+}
 
-// atLeader fetches from the leader. After an election it first verifies the position.
-func (r *reader) atLeader(ctx context.Context) (p fetchResponse, err error) {
+// fetchAtLeader fetches from the leader. After an election it first verifies the position.
+func (r *reader) fetchAtLeader(ctx context.Context) (p fetchResponse, err error) {
 	t, err := r.requester.leader(ctx)
 	if err != nil {
 		return p, err
@@ -106,7 +103,9 @@ func (r *reader) atLeader(ctx context.Context) (p fetchResponse, err error) {
 	}
 	if err == nil {
 		// A member before 0.7.0 would redirect a settled reader although it stays.
-		r.settled = r.ofTable && !r.prefersLeader() && (r.conn.versions.Standbys || !r.stays())
+		if r.ofTable && !r.prefersLeader() && (r.conn.versions.Standbys || !r.stays()) {
+			r.enter(settled)
+		}
 		return p, nil
 	}
 	if errors.Is(context.Cause(ctx), context.Canceled) {
@@ -119,7 +118,7 @@ func (r *reader) atLeader(ctx context.Context) (p fetchResponse, err error) {
 		r.rejections++
 		if r.rejections > 1 {
 			r.leaderUntil.Store(nil)
-			r.stayUntil = (time.Time{})
+			r.stayUntil = time.Time{}
 		}
 	}
 	r.release() // the lookup asks this member first
@@ -143,35 +142,36 @@ func (r *reader) connectToLeader(ctx context.Context, t topology) error {
 	return r.checkCluster(t.cluster)
 }
 
-// atMember fetches where the reader has settled. It needs no leader.
-func (r *reader) atMember(ctx context.Context) (p fetchResponse, err error) {
+// fetchAtMember fetches where the reader has settled. It needs no leader.
+func (r *reader) fetchAtMember(ctx context.Context) (p fetchResponse, err error) {
 	known, led := r.requester.session.topology(), r.isAtLeader()
 	r.conn.monitored.assign(r.requester.monitor, led)
 	t := topology{cluster: r.position.cluster, epoch: r.position.epoch}
-	switch e := r.election; {
-	case e.named.leader != "":
-		t = e.named
-	case !e.noticed.IsZero() || known.epoch > t.epoch:
+	switch {
+	case r.named.leader != "":
+		t = r.named
+	case r.state.awaitsElection() || known.epoch > t.epoch:
 		t, err = r.newEpochOfMember(ctx)
 	}
 	if err == nil {
 		p, err = r.verifyAndFetch(ctx, t, fetchVersion)
 	}
 	// The reader may come from a failed leader that had committed more than the others know yet.
-	inElection := t.leader != "" || known.leader == ""
+	leaderChanged := t.leader != "" || known.leader == ""
 	switch {
+	case err == nil && !r.ofTable && t.leader == r.conn.address:
+		r.enter(atLeader)
 	case err == nil:
-		r.election = election{}
-		r.settled = r.ofTable || t.leader != r.conn.address
+		r.confirmEpoch()
 	case errors.Is(context.Cause(ctx), context.Canceled):
 		r.close()
 	case permanent(err):
-		r.unsettle()
-	case errors.Is(err, errEpochUnconfirmed), hasCode(err, raft.FencedLeaderEpoch), hasCode(err, raft.OffsetNotAvailable) && inElection:
+		r.enter(atLeader)
+	case errors.Is(err, errEpochUnconfirmed), hasCode(err, raft.FencedLeaderEpoch), hasCode(err, raft.OffsetNotAvailable) && leaderChanged:
 		r.noteElection(p, err, led)
 		r.awaitElection(ctx, err)
 	case hasCode(err, raft.NotLeaderOrFollower) && t.leader != "":
-		r.unsettle() // a member before 0.6.0 leaves the verification to the leader, and has not failed
+		r.enter(atLeader) // a member before 0.6.0 leaves the verification to the leader, and has not failed
 	default:
 		r.leaveFailedMember(known, err)
 	}
@@ -194,15 +194,14 @@ func (r *reader) newEpochOfMember(ctx context.Context) (t topology, err error) {
 
 // noteElection records what a failed request tells about an election.
 func (r *reader) noteElection(p fetchResponse, err error, led bool) {
-	e := &r.election
-	if e.noticed.IsZero() {
-		*e = election{noticed: time.Now(), deposed: led}
+	if !r.state.awaitsElection() {
+		r.beginElection(election{noticed: time.Now(), deposed: led})
 	}
 	if hasCode(err, raft.FencedLeaderEpoch) {
-		e.named = topology{}
+		r.named = topology{}
 	}
 	if hint := p.CurrentLeader; hint.LeaderEpoch > r.position.epoch {
-		e.named = r.requester.session.learnLeader(hint.LeaderID, hint.LeaderEpoch)
+		r.named = r.requester.session.learnLeader(hint.LeaderID, hint.LeaderEpoch)
 	}
 }
 
@@ -213,7 +212,7 @@ func (r *reader) awaitElection(ctx context.Context, err error) {
 	switch {
 	case r.isBehind() && waited > fetchWait: // a caller is waiting for records that the member lacks
 		r.preferLeader()
-		r.unsettle()
+		r.enter(atLeader)
 	case waited > session.client.timeout(), e.decided && knowsNoLeader:
 		r.fallBack()
 	case e.deposed && knowsNoLeader && waited > stallAfter:
@@ -250,7 +249,7 @@ func (r *reader) leaveFailedMember(known topology, err error) {
 
 // fallBack leaves the reader's member, and reports whether there is another one to try before the leader.
 func (r *reader) fallBack() bool {
-	r.unsettle()
+	r.enter(atLeader)
 	next, pause := r.requester.session.alternativeFor(r), r.requester.session.client.timeout()
 	switch {
 	case r.fellBack:
@@ -304,5 +303,5 @@ func (r *reader) release() {
 		r.requester.session.release(r.conn)
 		r.conn = nil
 	}
-	r.unsettle()
+	r.enter(atLeader)
 }

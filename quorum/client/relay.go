@@ -62,10 +62,11 @@ func (r *reader) seekStart(ctx context.Context) (logOffset, error) {
 		}
 	}
 	session := r.requester.session
-	if r.settled && r.conn.first.relays && !r.isAtLeader() && !r.prefersLeader() {
+	if r.state.hasMember() && r.conn.first.relays && !r.isAtLeader() && !r.prefersLeader() {
 		if end, ok := r.requester.relayedEnd(ctx, r.conn); ok {
 			r.position.cluster = end.cluster
-			r.election = election{named: session.topologyIn(end)}
+			r.confirmEpoch()
+			r.named = session.topologyIn(end)
 			return end, nil
 		}
 		r.release()
@@ -92,7 +93,7 @@ func (r *reader) settleAtFirstMember(ctx context.Context) error {
 			return nil
 		}
 		r.use(k)
-		r.settled, r.unplaced = true, true
+		r.enter(atFirstMember)
 	}
 	return nil
 }
