@@ -14,6 +14,8 @@ const (
 	// probeEagerlyFor covers an election. A member that is silent for longer while it still leads is probably overloaded, so
 	// the probes of its many clients back off.
 	probeEagerlyFor = 3 * time.Second
+	// trustLeaderFor is how long after a member has named the leader a slow handshake with it counts as overload.
+	trustLeaderFor = 10 * time.Second
 )
 
 // afterSilence is time.AfterFunc for a timer that blames a member for its silence. In a process that lacks CPU time, the response
@@ -70,7 +72,7 @@ func (s *session) isStalled(m *member) bool { return s.stallOf(m) != noStall }
 // probeMayDial reports whether a stall is worth a new connection. A slow handshake with a leader that a member has just
 // named is not: that is what every client of a fleet sees after an election.
 func (s *session) probeMayDial() bool {
-	return s.stall() == silentMember || time.Since(s.confirmedAt) > keepIdleFor
+	return s.stall() == silentMember || time.Since(s.confirmedAt) > trustLeaderFor
 }
 
 // abortIfReplaced closes the connections to a member that does not lead, if it has left a request or a dial unanswered. The caller holds mu.

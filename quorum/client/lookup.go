@@ -300,7 +300,7 @@ func (s *session) askMember(m *member, p purpose, asked time.Time) (t topology, 
 }
 
 // retryService opens another connection to the only bootstrap address if it has long been silent, because a Service may have chosen a
-// frozen member. The first member that names a leader cancels the others (see learn).
+// frozen member. The first member that names a leader cancels the others (see adopt).
 func (s *session) retryService(m *member) {
 	n := len(m.openings)
 	mayHelp := s.lastLeader == "" && len(s.bootstrap) == 1 && n > 0
@@ -311,6 +311,9 @@ func (s *session) retryService(m *member) {
 		s.open(m)
 	}
 }
+
+// awaitHandshakeFor is how long a round waits for a handshake in which the member takes part, before it asks the next member.
+const awaitHandshakeFor = 10 * time.Second
 
 // isWorthWaitingFor reports whether a member will probably respond sooner than another one would.
 func (s *session) isWorthWaitingFor(m *member) bool {
@@ -324,7 +327,7 @@ func (s *session) isWorthWaitingFor(m *member) bool {
 		return true
 	}
 	// A handshake that the member takes part in is slow because one side lacks CPU time. Another one would be slower.
-	return slices.ContainsFunc(m.openings, func(o *opening) bool { return !o.overdue || (o.answered && waited < keepIdleFor) })
+	return slices.ContainsFunc(m.openings, func(o *opening) bool { return !o.overdue || (o.answered && waited < awaitHandshakeFor) })
 }
 
 // lookupError explains why the members have named no leader. It returns nil if one of them may only be slow.

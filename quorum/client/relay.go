@@ -127,7 +127,7 @@ func (q *requester) relayedEnd(ctx context.Context, k *conn) (logOffset, bool) {
 func (s *session) relayFor(r *reader, position logOffset) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	address := s.standby.readers[r]
+	address := s.readers[r]
 	missedElection := position.cluster != s.known.cluster || position.epoch < s.known.epoch
 	keepsLeaderConnection := time.Now().Before(s.writes.steadyUntil)
 	if !s.mayRelay(address) || missedElection || keepsLeaderConnection {
@@ -141,7 +141,7 @@ func (s *session) firstMember() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	address := s.informant
-	for _, address = range s.standby.readers {
+	for _, address = range s.readers {
 		break
 	}
 	if !s.mayRelay(address) {

@@ -45,6 +45,7 @@ type session struct {
 	users   int
 	known   topology
 	members map[string]*member // by address, including those of bootstrap servers
+	readers map[*reader]string // the address at which each Table has fetched last
 	// confirmedAt is when a member last named the known leader, and lastLeader is that leader, even after forget.
 	confirmedAt time.Time
 	lastLeader  string
@@ -153,10 +154,9 @@ func (c *Client) sharedSession(bootstrap []string) *session {
 
 // newSession returns a session with one user. Call leave when done.
 func (c *Client) newSession(bootstrap []string) *session {
-	s := &session{client: *c, bootstrap: withPeersService(bootstrap), users: 1, members: map[string]*member{}}
+	s := &session{client: *c, bootstrap: withPeersService(bootstrap), users: 1, members: map[string]*member{}, readers: map[*reader]string{}}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.search.wake = make(chan struct{}, 1)
-	s.standby.readers = map[*reader]string{}
 	return s
 }
 

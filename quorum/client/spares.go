@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// After an election, all readers of the old leader connect to the new one, which admits only so many connections per second. A
-// writer would wait in that queue. So a session that writes steadily keeps spare connections to the other voters.
+// After an election, the old leader's Kafka consumers connect to the new one, which admits only so many connections per second.
+// A writer would wait in that queue. So a session that writes steadily keeps spare connections to the other voters.
 const (
 	sparesPerVoter = 2 // for a write, and for the Table's reader or franz-go's metadata
 	// A session writes steadily if two writes are at least checkSparesEvery apart, and at most steadyFor. A command that writes

@@ -53,8 +53,6 @@ func (f *standbyFailures) add(accepted bool) bool {
 
 // standby is the state of a session's standby connection. The session's mutex guards it.
 type standby struct {
-	readers map[*reader]string // where each Table has fetched last
-
 	address string    // the member that has the standby, or is expected to get it
 	idle    *idleConn // the standby, unless a caller has taken it since the last fetch; nil: there is none
 	busy    bool      // a goroutine is setting one up
@@ -74,13 +72,13 @@ func (s *session) readsAt(r *reader, k *conn, loading bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.standby
-	if previous := b.readers[r]; previous != "" && previous != k.address {
+	if previous := s.readers[r]; previous != "" && previous != k.address {
 		if b.address == k.address {
 			b.address = previous // the Table has used the standby, and its old member will be back
 		}
 		b.noteChange()
 	}
-	b.readers[r] = k.address
+	s.readers[r] = k.address
 	if b.idle != nil && !slices.Contains(s.member(b.idle.address).idle, b.idle) {
 		b.idle = nil
 		b.noteChange()
@@ -93,7 +91,7 @@ func (s *session) readsAt(r *reader, k *conn, loading bool) {
 func (s *session) forgetReader(r *reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.standby.readers, r)
+	delete(s.readers, r)
 }
 
 // noteChange schedules a review soon.
@@ -147,14 +145,14 @@ func (s *session) alternativeFor(r *reader) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.standby
-	failed, isTable := b.readers[r]
+	failed, isTable := s.readers[r]
 	if !isTable {
 		return ""
 	}
 	if b.address != failed && s.hasStandby() {
 		return b.address
 	}
-	for _, address := range b.readers {
+	for _, address := range s.readers {
 		if address != failed {
 			return address
 		}
@@ -239,7 +237,7 @@ const unsuitable = 100
 func (s *session) standbyRank(address string) int {
 	b, m := &s.standby, s.members[address]
 	servesNoTable := true // the standby is of no use to the Tables that read at its member
-	for _, readsAt := range b.readers {
+	for _, readsAt := range s.readers {
 		servesNoTable = servesNoTable && readsAt == address
 	}
 	// Handshakes would take CPU time from the writers. So the leader gets only a connection that is open already.
@@ -272,7 +270,7 @@ func (s *session) keepAsStandby(old *conn, r *reader, next string) bool {
 	if b.due.IsZero() || b.busy || time.Now().Before(b.pausedUntil) {
 		return false
 	}
-	b.readers[r] = next
+	s.readers[r] = next
 	b.noteChange()
 	if b.address == next {
 		b.address, b.idle = old.address, nil
