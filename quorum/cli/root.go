@@ -8,7 +8,6 @@ package cli
 
 import (
 	"context"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +23,7 @@ import (
 type Env = program.Env
 
 // Main runs the command line of this process.
-func Main() int { return MainOf(newRoot) }
+func Main() int { return program.MainOf(newRoot) }
 
 // Run runs one command line and returns the exit code. Canceling ctx is like a signal that asks the
 // process to stop.
@@ -55,7 +54,7 @@ For shell completion, see "quorum completion --help".`,
 	root.SetIn(e.Stdin)
 	root.SetOut(e.Stdout)
 	root.SetErr(e.Stderr)
-	root.SetFlagErrorFunc(FlagError)
+	root.SetFlagErrorFunc(program.FlagError)
 	root.AddCommand(newDev(e), newRun(e), newBackup(e), newRestore(e), program.NewVersion(e))
 	root.AddCommand(remote.Commands(e)...)
 	root.AddCommand(offline.Commands(e)...)
@@ -64,22 +63,3 @@ For shell completion, see "quorum completion --help".`,
 
 // Markdown returns the content of docs/cli.md.
 func Markdown() string { return program.Markdown(newRoot(&Env{})) }
-
-// Remote is remote.ByName, which links neither the server nor the S3 client.
-func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
-	return remote.ByName(env, locate)
-}
-
-// JSONFlag adds -o to a command of another program. The function that it returns reports whether JSON
-// was requested.
-func JSONFlag(cmd *cobra.Command) func() bool { return program.JSONFlag(cmd) }
-
-// PrintJSON writes v as one indented JSON value.
-func PrintJSON(w io.Writer, v any) error { return program.PrintJSON(w, v) }
-
-// FlagError adds advice to an error about a flag. It is for cobra's SetFlagErrorFunc.
-func FlagError(cmd *cobra.Command, err error) error { return program.FlagError(cmd, err) }
-
-// MainOf runs the command line of this process, for another program. The function root builds that
-// program's root command, and may modify the Env.
-func MainOf(root func(*Env) *cobra.Command) int { return program.MainOf(root) }
