@@ -114,15 +114,17 @@ func TestManyCallersComeBackAfterAnOutage(t *testing.T) {
 				if dials := link.dials.Load(); dials > 300 {
 					t.Errorf("%d dials in %s", dials, outage)
 				}
+				// A request that was sent just before the end of the outage still takes its whole delay.
+				limit := time.Duration(link.delay.Load()) + 2*time.Second
 				fault(link, false)
 				q.Leader()
 				back := time.Now()
-				time.Sleep(2 * time.Second)
+				time.Sleep(limit)
 				stop()
 				running.Wait()
 				for i := range lastSuccess {
 					if lastSuccess[i].Load() < back.UnixNano() {
-						t.Errorf("caller %d has not succeeded within two seconds after the outage", i)
+						t.Errorf("caller %d has not succeeded within %s after the outage", i, limit)
 					}
 				}
 			})
