@@ -242,6 +242,8 @@ type (
 		MaxBytes         int
 		BelowReserve     bool // the sender is low on disk space (tagged field 4096, our extension)
 		Repaired         bool // the sender's process began with a log that replaces a corrupt one (same tagged field)
+
+		Uptime time.Duration // age of the sender's process, which its driver adds (same tagged field); 0 if not reported
 	}
 	// FetchSnapshotRequest asks for bytes of a snapshot (KIP-630).
 	FetchSnapshotRequest struct {

@@ -90,21 +90,44 @@ func (n *Node) pickTarget(h Handoff) (ReplicaKey, string) {
 	return l.bestTarget(n, h.Candidates)
 }
 
-// bestTarget returns the first successor that can take over, or why none can.
+// bestTarget returns the first candidate that can take over, or else the best other voter, or why none can.
+//
+// Among the voters that can catch up at once, the best one has been running for longest. A voter that has just restarted may
+// have a new IP address. Members learn that from its fetches, but clients only when their cached DNS answers expire.
 func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, string) {
 	refusals := []string{"no voter can take over"}
+	best := -1
 	for _, k := range l.successors(n, candidates) {
 		i := l.voterIndex(k)
+		p := &l.voters[i]
 		why := l.whyIneligible(n, i)
-		if why == "" && n.now < l.voters[i].unreachableUntil {
+		if why == "" && n.now < p.unreachableUntil {
 			why = fmt.Sprintf("node %d does not answer at %s", k.ID, n.addrs.Describe(k.ID.peer()))
 		}
-		if why == "" {
+		switch {
+		case why != "":
+			refusals = append(refusals, why)
+		case slices.ContainsFunc(candidates, func(c ReplicaKey) bool { return l.voterIndex(c) == i }):
 			return k, ""
+		case best < 0, l.canCatchUpAtOnce(n, p) && p.startedBefore(&l.voters[best]):
+			best = i
 		}
-		refusals = append(refusals, why)
 	}
-	return NoReplica, strings.Join(refusals, "; ")
+	if best < 0 {
+		return NoReplica, strings.Join(refusals, "; ")
+	}
+	return l.set[best].Key, ""
+}
+
+// canCatchUpAtOnce reports whether a voter lacks at most the newest batch group, or the writes of a moment.
+func (l *leaderState) canCatchUpAtOnce(n *Node, p *progress) bool {
+	const moment = 50 * time.Millisecond // a few fsyncs; a voter that is further behind may never catch up while writes continue
+	return p.end >= l.groupStart || (p.lastCaughtUp != Instant(Unknown) && n.now <= p.lastCaughtUp.Add(moment))
+}
+
+// startedBefore reports whether a replica's process is older than another's, by more than the delay of a Fetch could explain.
+func (p *progress) startedBefore(other *progress) bool {
+	return p.started != Never && p.started.Add(time.Second) < other.started
 }
 
 // whyIneligible returns why a voter cannot take over now, or "" if it can.

@@ -68,3 +68,49 @@ func TestHandoffToADuplicateNodeIsAborted(t *testing.T) {
 		t.Errorf("%s, asked %d times in %v: %+v", n.role, asked, time.Duration(n.now-began), h)
 	}
 }
+
+// Clients may still have the old address of a voter that has just restarted. Voter 2 has the whole log, and comes first by its ID.
+func TestHandoffPrefersTheVoterThatHasRunForLongest(t *testing.T) {
+	stop := Shutdown{Timeout: 5 * time.Second}
+	for name, c := range map[string]struct {
+		uptime2, uptime3 time.Duration
+		behind3          time.Duration // how long voter 3 has lacked two writes
+		event            Event
+		want             NodeID
+	}{
+		"the first has restarted":    {uptime2: time.Second, uptime3: time.Hour, event: stop, want: 3},
+		"the second has restarted":   {uptime2: time.Hour, uptime3: time.Second, event: stop, want: 2},
+		"both started together":      {uptime2: time.Hour, uptime3: time.Hour + time.Millisecond, event: stop, want: 2},
+		"the second reports no age":  {uptime2: time.Second, event: stop, want: 2},
+		"the older is a moment late": {uptime2: time.Second, uptime3: time.Hour, behind3: 10 * time.Millisecond, event: stop, want: 3},
+		"the older is far behind":    {uptime2: time.Second, uptime3: time.Hour, behind3: 300 * time.Millisecond, event: stop, want: 2},
+		"a request names no voter":   {uptime2: time.Second, uptime3: time.Hour, event: Handoff{ID: 60, Target: NoReplica}, want: 3},
+		"a request names a candidate": {
+			uptime2: time.Second, uptime3: time.Hour, event: Handoff{ID: 60, Target: NoReplica, Candidates: []ReplicaKey{testKey(2)}}, want: 2,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, n := leaderOf(t)
+			fetchAll := func(id NodeID, uptime time.Duration) {
+				do(m, Inbound{ID: RequestID(id), Conn: ConnID(id), Request: FetchRequest{
+					ClusterID: testCluster, Replica: testKey(id), Epoch: 1, Offset: n.log.end, LastFetchedEpoch: 1, MaxBytes: 1 << 20, Uptime: uptime,
+				}})
+			}
+			fetchAll(3, c.uptime3)
+			if c.behind3 > 0 {
+				appendAndFlush(m, 50)
+				fetchAll(2, c.uptime2)
+				appendAndFlush(m, 51)
+				n.now = n.now.Add(c.behind3)
+			}
+			fetchAll(2, c.uptime2)
+			if first := n.leader.successors(n, nil)[0]; first.ID != 2 {
+				t.Errorf("a resignation would name node %d first, want 2", first.ID)
+			}
+			do(m, c.event)
+			if got := n.Status().Handoff.Target.ID; got != c.want {
+				t.Errorf("the target is node %d, want %d", got, c.want)
+			}
+		})
+	}
+}

@@ -15,6 +15,7 @@ type progress struct {
 	asked            Instant // when leaderEnd was recorded
 	lastCaughtUp     Instant
 	heard            Instant // when the voter last sent a request; Unknown if it has sent none
+	started          Instant // when its process started; Never if it has not reported that
 	belowReserve     bool
 	identified       bool           // the replica states its key in the handshake of its connections
 	lastConn         ConnID         // the connection of its last Fetch
@@ -33,7 +34,10 @@ type progress struct {
 }
 
 func newProgress(key ReplicaKey) progress {
-	return progress{key: key, end: Unknown, maxAcked: Unknown, lastFetch: Instant(Unknown), lastCaughtUp: Instant(Unknown), heard: Instant(Unknown)}
+	return progress{
+		key: key, end: Unknown, maxAcked: Unknown,
+		lastFetch: Instant(Unknown), lastCaughtUp: Instant(Unknown), heard: Instant(Unknown), started: Never,
+	}
 }
 
 // parkedFetch waits for records, a higher high watermark, or its deadline.
@@ -373,6 +377,10 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	p.end, p.lastFetch = r.Offset, n.now
 	p.highWatermark, p.belowReserve = r.HighWatermark, r.BelowReserve
 	p.identified, p.lastConn = in.From != nil, in.Conn
+	p.started = Never
+	if r.Uptime > 0 {
+		p.started = n.now - Instant(r.Uptime)
+	}
 	if n.handoff.active() && p == l.voter(n.handoff.status.Target) {
 		n.handoff.fetched = true
 	}

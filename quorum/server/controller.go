@@ -92,6 +92,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	}
 	if r.Tag != nil {
 		f.BelowReserve = r.Tag.BelowReserve
+		f.Uptime = r.Tag.Uptime
 	}
 	arrived := l.now()
 	ask(l, r, r.inbound(f), func(fetched replica.FetchResult) {

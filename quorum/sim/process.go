@@ -260,6 +260,10 @@ func (m *member) serve(x *exchange) {
 		if b := m.w.plant; b != nil && b.receive != nil {
 			p = b.receive(m, p)
 		}
+		if f, ok := p.(raft.FetchRequest); ok && x.tag != nil {
+			f.Uptime = x.tag.Uptime
+			p = f
+		}
 		m.w.oracle.onRequest(m, p)
 		from := m.callerOf(x).From
 		m.step(replica.Core{Event: raft.Inbound{ID: id, Conn: x.conn.id, From: from, Request: p}}, "<- %d: %s", m.w.hostName(x.conn.dialer), about{p})

@@ -30,8 +30,8 @@ func newHandoff(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "handoff",
 		Short: "Hand off leadership, and measure the write gap",
-		Long: `Hand off leadership to the voter given by --to, or else to the one with the longest log. The leader holds appends while the
-target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write gap.
+		Long: `Hand off leadership to the voter given by --to, or else to the caught-up voter that has run for longest. The leader holds appends
+while the target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write gap.
 
 It uses the ADMIN and HEALTH addresses that the voters publish. If ADMIN is on loopback, run it on the leader's machine.`,
 		Example: `  quorum handoff --bootstrap-controller 127.0.0.1:9093
@@ -39,7 +39,7 @@ It uses the ADMIN and HEALTH addresses that the voters publish. If ADMIN is on l
 		Args: cobra.NoArgs,
 	}
 	r := remoteFlags(e, cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
-	cmd.Flags().Int32Var(&f.to, "to", -1, "node id of the new leader (default: the voter with the longest log)")
+	cmd.Flags().Int32Var(&f.to, "to", -1, "node id of the new leader (default: the caught-up voter that has run for longest)")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print whether it is possible, and the target")
 	cmd.Flags().DurationVar(&f.maxPause, "max-pause", 0, "abort if appends would be held for longer (default: the leader's handoff.max.pause.ms)")
 	cmd.Flags().StringVar(&f.admin, "admin", "", "ADMIN address of a member, if the voters do not publish theirs")
