@@ -20,13 +20,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/httpstream" //nolint:staticcheck // the one that client-go takes
 	"k8s.io/client-go/kubernetes"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/portforward"
 	"k8s.io/client-go/transport/spdy"
+	"k8s.io/streaming/pkg/httpstream"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -245,7 +245,7 @@ func (c *cluster) forget(key string) {
 }
 
 // forward works like `kubectl port-forward`. It uses WebSocket, and falls back to SPDY for an old
-// server or proxy.
+// server or proxy, and for a user without the verb get on pods/portforward.
 func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, err error) {
 	target := c.kube.CoreV1().RESTClient().Post().Resource("pods").Namespace(pod.Namespace).Name(pod.Name).SubResource("portforward").URL()
 	dialer, err := newDialer(c.config, target)
@@ -256,7 +256,8 @@ func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, e
 	// Discard the port forwarder's log. The caller gets connection errors anyway, and the log would repeat
 	// them in the middle of the command's output.
 	quiet := logr.NewContext(context.Background(), logr.Discard())
-	f, err := portforward.NewOnAddressesWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", port)}, ready, io.Discard, io.Discard)
+	f, err := portforward.NewOnAddressesForStreamingWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", port)},
+		ready, io.Discard, io.Discard)
 	if err != nil {
 		return 0, err
 	}
@@ -287,12 +288,12 @@ func newDialer(config *rest.Config, target *url.URL) (httpstream.Dialer, error) 
 	if err != nil {
 		return nil, err
 	}
-	bySPDY := spdy.NewDialer(upgrader, &http.Client{Transport: transport}, http.MethodPost, target)
-	byWebSocket, err := portforward.NewSPDYOverWebsocketDialer(target, config)
+	bySPDY := spdy.NewDialerForStreaming(upgrader, &http.Client{Transport: transport}, http.MethodPost, target)
+	byWebSocket, err := portforward.NewSPDYOverWebsocketDialerForStreaming(target, config)
 	if err != nil {
 		return nil, err
 	}
-	return portforward.NewFallbackDialer(byWebSocket, bySPDY, func(err error) bool {
+	return portforward.NewFallbackDialerForStreaming(byWebSocket, bySPDY, func(err error) bool {
 		return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
 	}), nil
 }
