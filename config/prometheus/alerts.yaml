@@ -8,11 +8,19 @@ spec:
   groups:
   - name: kraft-quorums # from the operator's metrics
     rules:
+    # The second half uses the members' metrics, because the operator may be down too. A follower's recent Fetch shows that there is a
+    # leader, even if that cannot be scraped. The leader's own contact is always 0, so it counts only if it is ready, which needs a commit.
     - alert: KraftQuorumUnavailable
       expr: |-
         kraft_operator_quorum_condition{type="QuorumAvailable"} == 0
           unless on (namespace, name)
             kraft_operator_quorum_condition_reason{type="QuorumAvailable", reason=~"Hibernated|LeaderUnreachable|InvalidSpec"}
+        or on (namespace, name)
+        label_replace(
+          max by (namespace, quorum) (quorum_ready{pod!~".*-backup"}) == 0
+            unless on (namespace, quorum) (quorum_leader_contact_seconds > 0 < 30),
+          "name", "$1", "quorum", "(.*)")
+          unless on (namespace, name) kraft_operator_quorum_condition_reason{type="QuorumAvailable", reason=~"Available|Hibernated"}
       for: 1m
       labels:
         severity: critical
