@@ -146,7 +146,7 @@ func (a *adoption) inTheWay(s *survey, next string) error {
 	}
 	var steps []string
 	if s.hasCluster() {
-		steps = append(steps, "stop the current quorum with "+shellquote.Command("kubectl delete mq -n %s %s --cascade=foreground", a.namespace, a.name))
+		steps = append(steps, "stop the current quorum with "+plan.DeleteQuorumCommands(a.namespace, a.name))
 	}
 	if len(s.claims) > 0 {
 		steps = append(steps, "free the volumes with "+shellquote.Command("kubectl delete pvc -n %s %s --ignore-not-found", a.namespace, s.claims))

@@ -44,6 +44,13 @@ func (o Observation) adoptCommand() string {
 	return shellquote.Command("kubectl quorum adopt -n %s %s", o.Want.Namespace, o.Want.Name)
 }
 
+// DeleteQuorumCommands returns the commands that delete a MetadataQuorum, and wait until its members and its backup have stopped.
+// A deletion in the foreground would not wait, because the owner references lack blockOwnerDeletion.
+func DeleteQuorumCommands(namespace, name string) string {
+	return shellquote.Command("kubectl delete mq -n %[1]s %[2]s && kubectl wait pod -n %[1]s -l %[3]s=%[2]s --for=delete --timeout=5m",
+		namespace, name, v1alpha1.LabelQuorum)
+}
+
 // foreignData is the error code for a directory of another cluster.
 const foreignData = "CLUSTER_ID_MISMATCH"
 

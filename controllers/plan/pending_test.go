@@ -69,7 +69,8 @@ func TestAVolumeThatIsLargeEnoughIsNotResized(t *testing.T) {
 }
 
 func TestALostMajoritySaysHowToStartOver(t *testing.T) {
-	const startOver = "kubectl delete mq -n '' orders && kubectl delete pvc -n '' -l kraft-operator.io/quorum=orders"
+	const startOver = "kubectl delete mq -n '' orders && kubectl wait pod -n '' -l kraft-operator.io/quorum=orders --for=delete --timeout=5m" +
+		" && kubectl delete pvc -n '' -l kraft-operator.io/quorum=orders"
 	nothingLeft := mostLost(noClaim(1000, 1001), noPod(1000, 1001), func(o *Observation) { o.Survivors = []Survivor{{NodeID: 2}} })
 	for recoverable, o := range map[bool]Observation{true: mostLost(), false: nothingLeft} {
 		if got := Next(o).Message; !strings.Contains(got, startOver) || strings.Contains(got, "QuorumRecovery") != recoverable {

@@ -273,8 +273,8 @@ func (o Observation) howToStartOver() string {
 // deleteCommands returns the commands that delete the quorum's data. They delete the MetadataQuorum before its
 // PVCs, because the operator replaces PVCs that are deleted while the resource exists.
 func (o Observation) deleteCommands() string {
-	return shellquote.Command("kubectl delete mq -n %[1]s %[2]s && kubectl delete pvc -n %[1]s -l %[3]s=%[2]s",
-		o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
+	return DeleteQuorumCommands(o.Want.Namespace, o.Want.Name) +
+		shellquote.Command(" && kubectl delete pvc -n %s -l %s=%s", o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name)
 }
 
 // howToRecover returns the command that requests a verdict.

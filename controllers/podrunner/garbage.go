@@ -145,6 +145,7 @@ func (c ownerCache) allGone(ctx context.Context, obj *object) (bool, error) {
 }
 
 // finishDeletion removes the garbage collector's finalizers from a quorum, once its dependents are gone or orphaned.
+// Kubernetes waits only for dependents with blockOwnerDeletion, which the operator does not set.
 func (r *Runner) finishDeletion(ctx context.Context, mq *object, dependents []*object) error {
 	if len(dependents) > 0 && !controllerutil.ContainsFinalizer(mq, metav1.FinalizerOrphanDependents) {
 		return nil

@@ -38,7 +38,7 @@ func (c *Cluster) DeleteWithData(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 
 // deleteNext deletes the quorum, or else its objects. It names one object that existed, or returns "" if there was none.
 func (c *Cluster) deleteNext(ctx context.Context, mq *v1alpha1.MetadataQuorum) (string, error) {
-	// In the foreground, the quorum stays until its Pods have stopped.
+	// In the foreground, the simulated garbage collector keeps the quorum until its Pods have stopped.
 	if err := c.Client.Delete(ctx, mq, client.PropagationPolicy(metav1.DeletePropagationForeground)); err == nil {
 		return "the MetadataQuorum", nil
 	} else if client.IgnoreNotFound(err) != nil {

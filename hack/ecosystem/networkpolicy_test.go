@@ -75,7 +75,8 @@ func TestNetworkPolicy(t *testing.T) {
 
 	// Without the writer, only the restore can bring the routes back.
 	r.platform.kubectl("delete", "deployment", "apply-routes", "--cascade=foreground")
-	r.platform.kubectl("delete", "mq", "orders", "--cascade=foreground")
+	r.platform.kubectl("delete", "mq", "orders")
+	r.platform.kubectl("wait", "pod", "-l", "kraft-operator.io/quorum=orders", "--for=delete", "--timeout=5m")
 	r.platform.kubectl("delete", "pvc,secret", "-l", "kraft-operator.io/quorum=orders")
 	r.platform.apply(read(t, recipeDir+"/quorum/metadataquorum.yaml") + strings.TrimPrefix(backup, "spec:\n"))
 	r.platform.awaitCondition("the quorum is restored", orders, "Ready")

@@ -114,8 +114,8 @@ func (s *suite) restoreFrom(ctx context.Context, location string) (string, error
 		return "", fmt.Errorf("cluster %s started empty", mq.Status.ClusterID)
 	}
 	s.Load.ForgiveErrors() // appends may fail while the namespace is deleted
-	v, err := s.checkRecovered(ctx, "restore")
-	return "restored " + v.String(), err
+	s.Verdict, err = s.checkRecovered(ctx, "restore")
+	return "restored " + s.Verdict.String(), err
 }
 
 func (s *suite) cloneBeforeBadWrite(ctx context.Context, location string) (string, error) {

@@ -61,7 +61,8 @@ func (s *suite) retainWhilePaused(ctx context.Context) (string, error) {
 	}
 	for _, args := range [][]string{
 		{"wait", "mq/" + s.Name, "--for=jsonpath={.status.effective.storage.whenDeleted}=Retain", "--timeout=1m"},
-		{"delete", "mq/" + s.Name, "--cascade=foreground", "--timeout=2m"}, // it returns when all dependents are gone
+		{"delete", "mq/" + s.Name, "--timeout=2m"},
+		{"wait", "pod", "--selector=kraft-operator.io/quorum=" + s.Name, "--for=delete", "--timeout=2m"},
 		{"get", "secret", s.Name + "-authority", s.Name + "-user-app"},
 	} {
 		if err := s.Kubectl(ctx, append(args, "-n", s.Namespace)...); err != nil {
