@@ -325,7 +325,7 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 		}
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
 		if at := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == c.Name }); at >= 0 {
-			c.Resize.UnansweredSince = timeOf(s.mq.Status.Members[at].ExpansionPendingSince)
+			c.Resize.Since = timeOf(s.mq.Status.Members[at].ExpansionPendingSince)
 		}
 		s.obs.Claims = append(s.obs.Claims, c)
 	}

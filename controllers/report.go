@@ -240,7 +240,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 		s := v1alpha1.MemberStatus{
 			NodeID: m.NodeID, Role: v1alpha1.RoleObserver, Claim: m.Claim, LogEndOffset: -1, Lag: lagOf(o.View, m.Progress),
 			CaughtUp: plan.CaughtUp(o, m.NodeID), Reason: plan.Failure(o, m),
-			ExpansionPendingSince:  timePointer(plan.UnansweredSince(o, m.Claim)),
+			ExpansionPendingSince:  timePointer(plan.ExpansionSince(o, m.Claim)),
 			VolumeNodeMissingSince: timePointer(plan.NodeGoneSince(o, m.Claim)),
 		}
 		if m.Voter {

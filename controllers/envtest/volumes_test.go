@@ -43,7 +43,7 @@ var _ = Describe("Volumes", func() {
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", uids["q-0"]))
 	}, SpecTimeout(3*time.Minute))
 
-	It("stall an expansion that no driver answers, until the size is reverted", func(ctx SpecContext) {
+	It("stall an expansion that no driver answers or grants, until the size is reverted", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		operatorTime := &clock{}
 		startOperator(ctx, ns, withClock(operatorTime))
@@ -62,6 +62,23 @@ var _ = Describe("Volumes", func() {
 		})
 		operatorTime.forward(v1alpha1.DefaultMemberTimeout + time.Second)
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonVolumeNotGrown)).To(ContainSubstring("set spec.storage.size back to 1Gi"))
+
+		By("a driver that has just retried, and reports its refusal as an internal error")
+		for _, pvc := range claimsOf(ctx, mq) {
+			pvc.Status.Conditions = []corev1.PersistentVolumeClaimCondition{{
+				Type: corev1.PersistentVolumeClaimControllerResizeError, Status: corev1.ConditionTrue, Message: "quota exceeded",
+				LastTransitionTime: metav1.NewTime(time.Now().Add(v1alpha1.DefaultMemberTimeout)),
+			}}
+			Expect(c.Status().Update(ctx, &pvc)).To(Succeed())
+		}
+		Eventually(func() string { return expectStalled(ctx, mq, v1alpha1.ReasonVolumeNotGrown) }).WithContext(ctx).Should(ContainSubstring("quota exceeded"))
+		Expect(patchSpec(ctx, mq, `storage: {size: 1536Mi}`)).To(Succeed())
+		Eventually(func(g Gomega) {
+			for _, pvc := range claimsOf(ctx, mq) {
+				g.Expect(pvc.Spec.Resources.Requests.Storage().String()).To(Equal("1536Mi"))
+			}
+		}).WithContext(ctx).Should(Succeed())
+
 		Expect(patchSpec(ctx, mq, `storage: {size: 1Gi}`)).To(Succeed())
 		Expect(expectCurrent(ctx, mq).Status.Members[0].ExpansionPendingSince).To(BeNil())
 	}, SpecTimeout(time.Minute))

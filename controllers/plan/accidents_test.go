@@ -52,9 +52,12 @@ var accidents = map[string]func(*accident, *modelPod, *modelClaim){
 	"a disk is full": (*accident).fillDisk,
 	"a disk is full, and no driver expands it": func(a *accident, p *modelPod, c *modelClaim) {
 		a.fillDisk(p, c)
-		a.noResizer = true
+		a.driver.absent = true
 	},
-	"no driver expands the volumes": func(a *accident, _ *modelPod, _ *modelClaim) { a.want.Size, a.noResizer = 2*gi, true },
+	"no driver expands the volumes": func(a *accident, _ *modelPod, _ *modelClaim) { a.want.Size, a.driver.absent = 2*gi, true },
+	"the driver refuses a size": func(a *accident, _ *modelPod, _ *modelClaim) {
+		a.want.Size, a.driver = 9*gi, storageDriver{sizeMax: 4 * gi, refusal: finalError}
+	},
 }
 
 func closeNode(node PinnedNode) func(*accident, *modelPod, *modelClaim) {
@@ -96,7 +99,6 @@ type accident struct {
 	*model
 	takesLast bool            // the user takes the last way out that a message offers, and not the first
 	off       map[string]bool // nodes that never come back
-	noResizer bool
 	messages  []string
 }
 
@@ -109,21 +111,7 @@ func newAccident(t *testing.T) *accident {
 	})
 	a.want.Size, a.plan = gi, Next
 	a.settle(300)
-	a.intercept = a.resize
 	return a
-}
-
-func (a *accident) resize(action Action) bool {
-	resize, ok := action.(ResizeClaim)
-	if !ok {
-		return false
-	}
-	c := a.claims[resize.Name]
-	c.Asked = resize.To
-	if !a.noResizer {
-		c.Volume, c.full = resize.To, false
-	}
-	return true
 }
 
 func (a *accident) stopNode(p *modelPod) {
@@ -172,11 +160,7 @@ func (a *accident) follow() (verdict bool) {
 	const patience = 2 * time.Hour // more than any cooldown
 	start, idle := a.now, 0
 	for a.now.Sub(start) < patience {
-		o := a.observe()
 		s := a.reconcile(everything)
-		for _, c := range a.claims { // as status.members
-			c.Resize.UnansweredSince = UnansweredSince(o, c.Name)
-		}
 		if !slices.Contains(a.messages, s.Message) {
 			a.messages = append(a.messages, s.Message)
 		}

@@ -27,6 +27,7 @@ func (m *model) reconcile(works int) Step {
 		}
 	}
 	m.memory = Remember(o)
+	m.rememberExpansions(o)
 	for _, p := range o.Pods { // as status.members
 		if m.memory.PodRevisions == nil {
 			m.memory.PodRevisions = map[string]string{}

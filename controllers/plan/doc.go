@@ -43,7 +43,7 @@
 //
 //	voterLost               the replacement of a lost disk has to wait
 //	strandedMember          the rollout has skipped a member whose disk is on a cordoned, tainted or excluded node
-//	growing                 a volume is being expanded
+//	growing                 a volume is being expanded, and no member is down
 //	settle                  a member is not ready, not caught up, or has just started
 //	dataLimit               the leader accepts only tombstones
 //	migrating               PVCs remain that storage.migrate has to replace

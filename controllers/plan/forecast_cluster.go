@@ -342,7 +342,8 @@ func (c *simulation) releaseClaims() {
 		if claim.Pending && !used(*claim) {
 			claim.UnusedSince, claim.Binding = cmp.Or(claim.UnusedSince, o.Now), cmp.Or(claim.Binding, BindingNone)
 		}
-		if claim.Volume > 0 && !claim.Resize.GaveUp && claim.Resize.Problem == "" && !o.neverExpands(claim.Name) {
+		claim.Resize.Since = ExpansionSince(*o, claim.Name)
+		if claim.Volume > 0 && !claim.Resize.failed() && !o.neverExpands(*claim) {
 			claim.Volume = max(claim.Volume, claim.Asked)
 		}
 	}

@@ -35,7 +35,7 @@ func is[T Action](a Action) bool { _, ok := a.(T); return ok }
 func (m *model) arrive(a Action) {
 	switch a := a.(type) {
 	case ResizeClaim:
-		m.claims[a.Name].Asked, m.claims[a.Name].Volume = m.want.Size, m.want.Size
+		m.requestSize(m.claims[a.Name], a.To)
 	case MarkRecovery:
 		m.claims[a.Claim].Recovery = a.Recovery
 		if a.Recovery != nil && a.Recovery.Done {

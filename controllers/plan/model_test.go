@@ -66,6 +66,7 @@ type model struct {
 	zones    map[string]int // the zone that each revision's node selector asks for
 	released bool           // the operator is that of release 0.3.0
 
+	driver       storageDriver
 	volumes      []*oldVolume
 	waitsForPods bool                         // the provisioner creates a volume only for a scheduled Pod
 	hidesVolumes bool                         // the operator may not list PVs
@@ -103,6 +104,7 @@ type modelClaim struct {
 	late bool // it was created after a member had run
 	zone *int // where its volume is; nil until a format Pod is scheduled
 
+	allocated     int64          // the size that the resizer asks the driver for
 	provisionable bool           // the cluster can create a volume for it
 	lostDir       string         // the directory id that the volume had before it came back empty
 	foreign       bool           // its volume holds another cluster's data
@@ -312,6 +314,7 @@ func (m *model) tick() {
 	}
 	m.recoverDisk()
 	m.bindVolumes()
+	m.expandVolumes()
 	m.kubelet()
 	m.enforcePolicy()
 	m.elect()

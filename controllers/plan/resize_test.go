@@ -83,11 +83,11 @@ func TestVolumesThatGrow(t *testing.T) {
 	}{
 		"nothing grows":                                {Resize{}, gi, v1alpha1.ReasonUpToDate, false},
 		"it was just asked for":                        {Resize{}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"no driver has answered yet":                   {Resize{UnansweredSince: since(9 * time.Minute)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"no driver answers":                            {Resize{UnansweredSince: since(11 * time.Minute)}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
-		"a driver has answered late":                   {Resize{UnansweredSince: since(time.Hour), Since: since(time.Second)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"the driver is resizing":                       {Resize{Since: since(time.Minute)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"the driver has been resizing for a long time": {Resize{Since: since(time.Hour)}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"no driver has answered yet":                   {Resize{Since: since(9 * time.Minute)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
+		"no driver answers":                            {Resize{Since: since(11 * time.Minute)}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"a driver has answered late":                   {Resize{Since: since(11 * time.Minute), Begun: true}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"the driver is resizing":                       {Resize{Since: since(time.Minute), Begun: true}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
+		"the driver has been resizing for a long time": {Resize{Since: since(time.Hour), Begun: true}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
 		"the driver complains, and may continue":       {Resize{Since: since(time.Second), Problem: "busy"}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
 		"the driver complains for a while":             {Resize{Since: since(2 * time.Minute), Problem: "busy"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
 		"the driver gave up":                           {Resize{GaveUp: true, Problem: "too large"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
@@ -110,7 +110,7 @@ func TestVolumeThatNeverGrewIsForgotten(t *testing.T) {
 }
 
 func TestUnansweredExpansion(t *testing.T) {
-	unanswered := resizing(Resize{UnansweredSince: now.Add(-time.Hour)}, 9*gi, 0, 1, 2, 1000, 1001)
+	unanswered := resizing(Resize{Since: now.Add(-time.Hour)}, 9*gi, 0, 1, 2, 1000, 1001)
 	run(t, map[string]row{
 		"it does not hide a missing voter":  {o: quiet(sized(9*gi), unanswered, unscheduled(2)), reason: v1alpha1.ReasonMemberNotReady},
 		"nor a full disk":                   {o: quiet(sized(9*gi), unanswered, full(2), unready(2)), reason: v1alpha1.ReasonDiskFull, stalled: true},
@@ -123,7 +123,7 @@ func TestUnansweredExpansion(t *testing.T) {
 
 // The PVC that replaces a lost one is as large as those of the other voters.
 func TestGrownByHandThenLost(t *testing.T) {
-	if got := ClaimSize(quiet(sized(gi), resizing(Resize{Since: now}, 3*gi, 0, 1), resizing(Resize{GaveUp: true}, 9*gi, 2))); got != 3*gi {
+	if got := ClaimSize(quiet(sized(gi), resizing(Resize{AtNode: true}, 3*gi, 0, 1), resizing(Resize{GaveUp: true}, 9*gi, 2))); got != 3*gi {
 		t.Errorf("a new PVC asks for %s, want 3Gi", SizeText(got))
 	}
 }

@@ -141,22 +141,25 @@ func attributes(pvc *corev1.PersistentVolumeClaim) plan.Attributes {
 // resize returns the state of a volume expansion, as the storage driver and the kubelet report it.
 func resize(pvc *corev1.PersistentVolumeClaim) plan.Resize {
 	var r plan.Resize
+	var controllerError string
 	for _, c := range pvc.Status.Conditions {
 		if c.Status != corev1.ConditionTrue {
 			continue
 		}
 		switch c.Type {
 		case corev1.PersistentVolumeClaimResizing:
+			r.Begun = true
 		case corev1.PersistentVolumeClaimFileSystemResizePending:
 			r.AtNode = true
-		case corev1.PersistentVolumeClaimControllerResizeError, corev1.PersistentVolumeClaimNodeResizeError:
+		case corev1.PersistentVolumeClaimControllerResizeError:
+			controllerError = c.Message
+		case corev1.PersistentVolumeClaimNodeResizeError:
 			r.Problem = c.Message
 		default:
-			continue
 		}
-		if r.Since.IsZero() || c.LastTransitionTime.Time.Before(r.Since) {
-			r.Since = c.LastTransitionTime.Time
-		}
+	}
+	if !r.AtNode && r.Problem == "" { // external-resizer keeps its last error after a retry has succeeded
+		r.Problem = controllerError
 	}
 	switch pvc.Status.AllocatedResourceStatuses[corev1.ResourceStorage] {
 	case corev1.PersistentVolumeClaimControllerResizeInfeasible, corev1.PersistentVolumeClaimNodeResizeInfeasible:

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
 func TestOnlyAPVCWithoutDataCountsAsPending(t *testing.T) {
@@ -30,6 +31,25 @@ func TestOnlyAPVCWithoutDataCountsAsPending(t *testing.T) {
 		got, err := ReadClaim(pvc, "")
 		if err != nil || got.Pending != c.pending || got.Provisioned != c.provisioned {
 			t.Errorf("%s: pending %t, provisioned %t, error %v; want %t and %t", name, got.Pending, got.Provisioned, err, c.pending, c.provisioned)
+		}
+	}
+}
+
+func TestAResizeErrorEndsOnceTheVolumeHasGrown(t *testing.T) {
+	var pvc corev1.PersistentVolumeClaim
+	for _, step := range []struct {
+		adds corev1.PersistentVolumeClaimConditionType
+		want plan.Resize
+	}{
+		{adds: corev1.PersistentVolumeClaimResizing, want: plan.Resize{Begun: true}},
+		{adds: corev1.PersistentVolumeClaimControllerResizeError, want: plan.Resize{Begun: true, Problem: "ControllerResizeError"}},
+		{adds: corev1.PersistentVolumeClaimFileSystemResizePending, want: plan.Resize{Begun: true, AtNode: true}},
+		{adds: corev1.PersistentVolumeClaimNodeResizeError, want: plan.Resize{Begun: true, AtNode: true, Problem: "NodeResizeError"}},
+	} {
+		added := corev1.PersistentVolumeClaimCondition{Type: step.adds, Status: corev1.ConditionTrue, Message: string(step.adds)}
+		pvc.Status.Conditions = append(pvc.Status.Conditions, added)
+		if got := resize(&pvc); got != step.want {
+			t.Errorf("after %s: got %+v, want %+v", step.adds, got, step.want)
 		}
 	}
 }
