@@ -31,6 +31,9 @@ import (
 // act executes a step's actions in order. It joins their errors, with those of required actions before
 // those of optional ones.
 func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
+	if step.Reason == v1alpha1.ReasonReplacingBroken {
+		s.brokenBecause = step.Message
+	}
 	var required, optional []error
 	for _, a := range step.Actions {
 		if !s.results.Admit(s.obs, a) {
@@ -220,7 +223,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if plan.ScaledDown(s.obs, a.NodeID) {
 			reason, action = eventMemberRemoved, actionScale
 		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, reason, action, "Pod %s was deleted", a.Pod)
+		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, reason, action, "Pod %s was deleted%s", a.Pod, parenthesis(s.brokenBecause))
 		return nil
 	case plan.AddVoter:
 		return r.changeVoters(ctx, s, a.Leader, status.VotersRequest{

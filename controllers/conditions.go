@@ -3,6 +3,7 @@ package controllers
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,6 +29,7 @@ var conditionTable = []struct {
 	{v1alpha1.ConditionReady, readyCondition},
 	{v1alpha1.ConditionSecured, securedCondition},
 	{v1alpha1.ConditionBackedUp, backedUpCondition},
+	{v1alpha1.ConditionCRDOutdated, crdOutdatedCondition},
 }
 
 // condition is the value of one condition. The zero value removes the condition from the status. Those
@@ -192,8 +194,16 @@ func reconcilingCondition(f conditionFacts) condition {
 	return condition{}
 }
 
-// readyCondition reports an outage first, unless the finding says more about it.
 func readyCondition(f conditionFacts) condition {
+	c := readiness(f)
+	if remedy := f.finding.Remedy; remedy != "" && !strings.Contains(c.message, remedy) {
+		c.message += ". " + remedy
+	}
+	return c
+}
+
+// readiness reports an outage first, unless the finding says more about it.
+func readiness(f conditionFacts) condition {
 	creationFails := !f.formed && !plan.LeaderConfirmed(f.obs) && f.finding.Check == plan.CheckRequest
 	explained := f.finding.ExplainsOutage || creationFails
 	intended := f.obs.Want.Paused || f.obs.Want.Hibernated
@@ -234,7 +244,7 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Finding) 
 	v := o.View
 	return metav1.ConditionTrue, plan.Finding{
 		Reason:  v1alpha1.ReasonAvailable,
-		Message: fmt.Sprintf("%s is the leader, confirmed by a majority of %d voters", plan.PodName(o.Want.Name, v.Leader), len(v.Voters)),
+		Message: fmt.Sprintf("%s is the leader, confirmed by at least %d of %d voters", plan.PodName(o.Want.Name, v.Leader), len(v.Voters)/2+1, len(v.Voters)),
 	}
 }
 

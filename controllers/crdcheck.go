@@ -11,6 +11,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
@@ -24,7 +25,7 @@ import (
 // crdCheckPeriod is the delay until outdated CRDs are checked again.
 const crdCheckPeriod = time.Minute
 
-// ReportOutdatedCRDs logs one error, and records one event for each quorum, if the installed CRDs lack
+// ReportOutdatedCRDs logs one error, and gives each quorum one event and the condition CRDOutdated, if the installed CRDs lack
 // fields of this release. The API server silently drops such fields. It returns once the CRDs are current.
 func (r *MetadataQuorumReconciler) ReportOutdatedCRDs(ctx context.Context, api rest.Interface) {
 	logged, told := false, map[types.UID]bool{}
@@ -35,10 +36,12 @@ func (r *MetadataQuorumReconciler) ReportOutdatedCRDs(ctx context.Context, api r
 			return false, nil
 		}
 		if len(missing) == 0 {
+			r.crdProblem.Store(new(""))
 			return true, nil
 		}
 		problem := fmt.Errorf("the CRDs are older than operator %s and lack %d fields, such as %s; apply the CRDs of this release",
 			version.Number, len(missing), missing[0])
+		r.crdProblem.Store(new(problem.Error()))
 		if !logged {
 			log.FromContext(ctx).Error(problem, "Found outdated CRDs")
 			logged = true
@@ -53,6 +56,17 @@ func (r *MetadataQuorumReconciler) ReportOutdatedCRDs(ctx context.Context, api r
 		}
 		return false, nil
 	})
+}
+
+// crdOutdatedCondition keeps its value until a new operator has checked the CRDs. The CRDs of every release can store it.
+func crdOutdatedCondition(f conditionFacts) condition {
+	switch {
+	case f.crdProblem == nil:
+		return f.previous(v1alpha1.ConditionCRDOutdated)
+	case *f.crdProblem == "":
+		return condition{}
+	}
+	return condition{status: metav1.ConditionTrue, reason: v1alpha1.ReasonFieldsMissing, message: *f.crdProblem}
 }
 
 // prunedWritePeriod is how often the operator tries again to store status fields that an outdated CRD has dropped.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -61,6 +62,9 @@ type MetadataQuorumReconciler struct {
 	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff. It is for tests, and
 	// keeps the scheduling of production: the shorter intervals shrink in proportion. Timeouts and safety limits stay.
 	MaxPoll time.Duration
+
+	// crdProblem says what the CRDs lack. It is nil until they have been checked, and "" if they are current.
+	crdProblem atomic.Pointer[string]
 
 	// In-memory caches, for each quorum and for all of them.
 	quorums       quorumStates

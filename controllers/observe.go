@@ -60,6 +60,7 @@ type scope struct {
 	secretsHidden bool
 	// earlierVolumes is the warning about the PVs of an earlier quorum with this name, or "".
 	earlierVolumes string
+	crdProblem     *string                   // as in the reconciler
 	recoveries     []v1alpha1.QuorumRecovery // for this quorum, oldest first
 
 	// responses has one entry for each target, which is nil if the target did not respond. The field answers
@@ -72,6 +73,8 @@ type scope struct {
 	results plan.Results // the results of the actions executed so far
 	// handoffRequested is true once a handoff request has been sent, whatever its result.
 	handoffRequested bool
+	// brokenBecause says why the step restarts a member without the gates of a rolling update, or is "".
+	brokenBecause string
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
@@ -127,7 +130,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	if err := SpecError(mq); err != nil {
 		return nil, err
 	}
-	s := &scope{mq: mq, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
+	s := &scope{mq: mq, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader, crdProblem: r.crdProblem.Load()}
 	s.load = func(rev *appsv1.ControllerRevision) error { return kube.LoadRevision(ctx, r.APIReader, rev) }
 	if cached {
 		s.from = r.Client

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -25,8 +26,9 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 		Revision: pod.Annotations[v1alpha1.AnnotationRevision], RestartedAt: resources.RestartedAt(pod),
 		Created: pod.CreationTimestamp.Time, Phase: pod.Status.Phase,
 		Node: pod.Spec.NodeName, IP: pod.Status.PodIP,
-		ErrorCode: errorCode(pod), Addresses: pod.Annotations[v1alpha1.AnnotationExternalAddresses],
+		UnreadyContainer: unreadyContainer(pod), Addresses: pod.Annotations[v1alpha1.AnnotationExternalAddresses],
 	}
+	p.ErrorCode, p.ErrorText = exitError(terminationMessage(pod))
 	_, p.Leaving = pod.Labels[v1alpha1.LabelLeaving]
 	for _, host := range pod.Status.HostIPs {
 		p.NodeIPs = append(p.NodeIPs, host.IP)
@@ -186,6 +188,16 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 	return "", ""
 }
 
+// unreadyContainer names a running sidecar or init container that is not ready, or returns "".
+func unreadyContainer(pod *corev1.Pod) string {
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if c.Name != resources.ContainerName && c.State.Running != nil && !c.Ready {
+			return c.Name
+		}
+	}
+	return ""
+}
+
 func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	switch {
 	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff":
@@ -207,6 +219,9 @@ func lastExit(c *corev1.ContainerStatus) string {
 		return ""
 	case t.Reason == "OOMKilled":
 		return "OOMKilled: it needs more memory than its limit"
+	}
+	if code, text := exitError(t.Message); text != "" && c.Name == resources.ContainerName {
+		return code + ": " + text
 	}
 	return fmt.Sprintf("it exited with code %d", t.ExitCode)
 }
@@ -233,6 +248,16 @@ func terminationMessage(pod *corev1.Pod) string {
 func errorCode(pod *corev1.Pod) string {
 	code, _ := splitErrorCode(terminationMessage(pod))
 	return code
+}
+
+// exitError returns the error code of a termination message and its sentence. Both are empty without a code: the message is
+// then the end of a log, which differs with every exit.
+func exitError(message string) (code, text string) {
+	code, text = splitErrorCode(message)
+	if code == "" {
+		return "", ""
+	}
+	return code, printable.Cut(resources.HideCredentials(text), memberErrorBytesMax)
 }
 
 // splitErrorCode splits a termination message into its error code, or "", and the rest. A message that the kubelet took

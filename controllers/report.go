@@ -291,13 +291,13 @@ func memberMessage(o plan.Observation, p *plan.Pod) string {
 	case p.Ready:
 		return ""
 	case p.ErrorCode != "" && p.Problem != "":
-		return p.Problem + ": " + p.ErrorCode
+		return p.Problem + ": " + p.ExitError()
 	case p.ErrorCode != "":
-		return p.ErrorCode
+		return p.ExitError()
 	case p.Problem != "" && p.Detail != "":
 		return p.Problem + ": " + p.Detail
 	default:
-		return p.Problem
+		return cmp.Or(p.Problem, plan.WaitsFor(o, p))
 	}
 }
 
@@ -411,7 +411,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.HandoffFailures = r.HandoffFailures
 	m.HibernatedRevision = r.HibernatedRevision
 	if l := r.Leaderless; l != nil {
-		m.TriedRevisions = l.TriedRevisions
+		m.TriedRevisions, m.HealthyRevisions = l.TriedRevisions, l.HealthyRevisions
 		m.Leaderless = plan.Leaderless{Since: timeOf(l.Since), Restarted: l.Restarted}
 	}
 	m.Update = plan.ReadUpdate(r)
@@ -454,7 +454,9 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.LastLeaderChange = timePointer(m.LastLeaderChange)
 	next.HibernatedRevision = m.HibernatedRevision
 	leaderless := m.Leaderless.After(o, s.results)
-	next.Leaderless = &v1alpha1.LeaderlessStatus{TriedRevisions: m.TriedRevisions, Since: timePointer(leaderless.Since), Restarted: leaderless.Restarted}
+	next.Leaderless = &v1alpha1.LeaderlessStatus{
+		TriedRevisions: m.TriedRevisions, HealthyRevisions: m.HealthyRevisions, Since: timePointer(leaderless.Since), Restarted: leaderless.Restarted,
+	}
 	m.Update.Write(next)
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false

@@ -23,7 +23,7 @@ func viewOf(answers []*status.Member, now time.Time) *plan.View {
 		return nil
 	}
 	v.Unreachable = unreachableLeader(answers)
-	v.PeerError = peerError(answers)
+	v.PeerErrors = peerErrors(answers)
 	v.Uptime = map[int32]time.Duration{}
 	for _, m := range answers {
 		if m.UptimeMs > 0 {
@@ -61,18 +61,18 @@ func unreachableLeader(answers []*status.Member) *plan.FollowedLeader {
 	return leader
 }
 
-// peerErrorBytesMax keeps a member's error short enough for a condition and an event.
-const peerErrorBytesMax = 400
+// memberErrorBytesMax keeps a member's error short enough for a condition and an event.
+const memberErrorBytesMax = 400
 
-// peerError returns why a voter cannot reach a peer, or nil. It picks the lowest node ID, so that the message stays the same.
-func peerError(answers []*status.Member) *plan.PeerError {
-	var first *plan.PeerError
+// peerErrors returns why members cannot reach a peer, by node ID.
+func peerErrors(answers []*status.Member) map[int32]plan.PeerError {
+	reports := map[int32]plan.PeerError{}
 	for _, m := range answers {
-		if p := m.Unreachable; p != nil && m.IsVoter && (first == nil || m.NodeID < first.From) {
-			first = &plan.PeerError{From: m.NodeID, To: p.NodeID, Text: printable.Cut(p.Address+": "+p.Message, peerErrorBytesMax)}
+		if p := m.Unreachable; p != nil {
+			reports[m.NodeID] = plan.PeerError{To: p.NodeID, Text: printable.Cut(p.Address+": "+p.Message, memberErrorBytesMax)}
 		}
 	}
-	return first
+	return reports
 }
 
 // quorumView is viewOf without the members' uptime and disk state.

@@ -31,6 +31,9 @@ const (
 	// ConditionEarlierVolumesFound means that the quorum was created although retained PVs of an earlier quorum
 	// with its name exist. It is absent otherwise. Ready does not depend on it.
 	ConditionEarlierVolumesFound = "EarlierVolumesFound"
+	// ConditionCRDOutdated means that the installed CRDs are older than the operator. It is absent otherwise. Ready does not
+	// depend on it.
+	ConditionCRDOutdated = "CRDOutdated"
 )
 
 // Reasons that say what the operator is doing. The planner chooses one in each reconcile, and
@@ -255,6 +258,8 @@ const (
 	ReasonBootstrapped = "Bootstrapped"
 	// ReasonVolumesNotAdopted: EarlierVolumesFound=True.
 	ReasonVolumesNotAdopted = "VolumesNotAdopted"
+	// ReasonFieldsMissing: CRDOutdated=True.
+	ReasonFieldsMissing = "FieldsMissing"
 	// ReasonMembersNotReady: the spec is in effect, but a member is not ready or not caught up.
 	ReasonMembersNotReady = "MembersNotReady"
 	// ReasonActionFailed: an action of the last reconcile failed, and the operator retries it.

@@ -85,7 +85,7 @@ type MetadataQuorumStatus struct {
 	// +optional
 	FirstStart bool `json:"firstStart,omitempty"`
 	// Conditions holds Ready, Reconciling, Stalled, Bootstrapped, QuorumAvailable, SafeToRestart,
-	// FaultTolerant, Secured, BackedUp, Paused, Hibernated and EarlierVolumesFound.
+	// FaultTolerant, Secured, BackedUp, Paused, Hibernated, EarlierVolumesFound and CRDOutdated.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -319,7 +319,7 @@ type MemberStatus struct {
 	// Claim is the member's PVC.
 	// +optional
 	Claim string `json:"claim,omitempty"`
-	// ExpansionPendingSince is when the operator first saw that no storage driver has begun the expansion of
+	// ExpansionPendingSince is when the operator first saw that storage.size waits for the expansion of
 	// that PVC. After rollout.memberTimeout, the quorum is Stalled.
 	// +optional
 	ExpansionPendingSince *metav1.Time `json:"expansionPendingSince,omitempty"`
@@ -426,10 +426,16 @@ type RolloutStatus struct {
 // LeaderlessStatus limits which voters the operator restarts while there is no leader.
 type LeaderlessStatus struct {
 	// TriedRevisions are the stored revisions that a member has had while there was a leader. Without a leader, the
-	// operator restarts no voter for one of them, except in a revert.
+	// operator restarts no voter for one of them, except in a revert, for a restart that is requested after the leader was lost, or if
+	// healthyRevisions lists it too.
 	// +optional
 	// +listType=atomic
 	TriedRevisions []string `json:"triedRevisions,omitempty"`
+	// HealthyRevisions are the revisions that the operator has watched from their first Pod without a failure. A failure is that a
+	// member crashed, or ran unready or behind for a minute, while there was a leader.
+	// +optional
+	// +listType=atomic
+	HealthyRevisions []string `json:"healthyRevisions,omitempty"`
 	// Since is the time since which the operator has seen neither a confirmed leader nor a ready voter. It is absent while there is a leader.
 	// +optional
 	Since *metav1.Time `json:"since,omitempty"`

@@ -486,6 +486,11 @@ func (in *LeaderlessStatus) DeepCopyInto(out *LeaderlessStatus) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.HealthyRevisions != nil {
+		in, out := &in.HealthyRevisions, &out.HealthyRevisions
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Since != nil {
 		in, out := &in.Since, &out.Since
 		*out = (*in).DeepCopy()

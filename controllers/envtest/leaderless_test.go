@@ -65,4 +65,35 @@ var _ = Describe("Voters that elect no leader", func() {
 		appendOne(ctx, mq, "after")
 		Expect(readAll(ctx, mq, "after")).To(ContainElement("before"))
 	}, SpecTimeout(5*time.Minute))
+
+	It("get a correction that the canary had before the outage", long, func(ctx SpecContext) {
+		b := newQuorum()
+		b.Spec.Observers.Replicas = new(int32(1))
+		b.Namespace = newNamespace(ctx)
+		startOperator(ctx, b.Namespace, withChange(func(r *controllers.MetadataQuorumReconciler) { r.Admin = retryingAdmin{QuorumAdmin: r.Admin} }))
+		mq := b.create(ctx)
+		expectCurrent(ctx, mq)
+		appendOne(ctx, mq, "before")
+
+		// minReadySeconds keeps the revision from the voters until the outage has begun.
+		Expect(patchSpec(ctx, mq, `{rollout: {minReadySeconds: 600}, podTemplate: {metadata: {labels: {network: quorum}}}}`)).To(Succeed())
+		awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.Rollout.Leaderless.TriedRevisions).To(HaveLen(2))
+			g.Expect(live.Status.Members[3].Ready).To(BeTrue())
+		})
+		runner.RequireLabel(mq.Namespace)
+		for id := range 3 {
+			runner.KillProcess(memberPod(mq, id)) // to close its connections
+		}
+		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			ready := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReady)
+			g.Expect(ready.Message).To(ContainSubstring("restarts outdated voters without a leader"))
+		})
+		Expect(patchSpec(ctx, mq, `rollout: {minReadySeconds: 0}`)).To(Succeed())
+		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue())
+		})
+		appendOne(ctx, mq, "after")
+		Expect(readAll(ctx, mq, "after")).To(ContainElement("before"))
+	}, SpecTimeout(5*time.Minute))
 })

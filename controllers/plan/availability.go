@@ -65,17 +65,22 @@ func unreachableLeader(o Observation) Finding {
 	}
 }
 
-// peerErrorText says why a voter cannot reach a peer. It is empty if no voter reports that.
+// peerErrorText says why a voter cannot reach a peer, or returns "". It picks the lowest node ID, so that the message stays the same.
 func peerErrorText(o Observation) string {
-	e := o.View.PeerError
-	if e == nil {
-		return ""
+	for _, m := range voterSet(o) {
+		if e, reported := o.View.PeerErrors[m.id]; reported {
+			return o.podName(m.id) + " " + e.describe(o)
+		}
 	}
+	return ""
+}
+
+func (e PeerError) describe(o Observation) string {
 	peer := "a bootstrap server"
 	if e.To >= 0 {
-		peer = PodName(o.Want.Name, e.To)
+		peer = o.podName(e.To)
 	}
-	return fmt.Sprintf("%s cannot reach %s at %s", PodName(o.Want.Name, e.From), peer, e.Text)
+	return fmt.Sprintf("cannot reach %s at %s", peer, e.Text)
 }
 
 // mayServe reports whether Kubernetes considers the member's process to be running.

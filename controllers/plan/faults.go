@@ -51,7 +51,7 @@ func (o Observation) fault(p *Pod) (reason, text string) {
 		return "", ""
 	case !p.Running:
 		if reason := errorCodeReason(p.ErrorCode); reason != "" {
-			return reason, p.ErrorCode
+			return reason, p.ExitError()
 		}
 	case o.View != nil && slices.Contains(o.View.BelowReserve, p.NodeID):
 		return v1alpha1.ReasonDiskFull, belowReserve
@@ -85,9 +85,32 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 		return v1alpha1.ReasonMemberNotReady, o.strandedWithoutLeader(m)
 	}
 	if p.ErrorCode != "" && !p.Running {
-		return v1alpha1.ReasonMemberNotReady, p.ErrorCode
+		return v1alpha1.ReasonMemberNotReady, p.ExitError()
 	}
 	return v1alpha1.ReasonMemberNotReady, o.describeProblem(p.Problem, p.Detail, p.Claim)
+}
+
+// ExitError returns the error with which the member has exited, or "".
+func (p *Pod) ExitError() string {
+	if p.ErrorText == "" {
+		return p.ErrorCode
+	}
+	return p.ErrorCode + ": " + p.ErrorText
+}
+
+// WaitsFor says what an unready Pod is waiting for, or returns "". Unlike notReadyCause, this is normal for a while, and so
+// does not stall the quorum before rollout.memberTimeout.
+func WaitsFor(o Observation, p *Pod) string {
+	var causes []string
+	if o.View != nil {
+		if e, reported := o.View.PeerErrors[p.NodeID]; reported {
+			causes = append(causes, "it "+e.describe(o))
+		}
+	}
+	if p.UnreadyContainer != "" {
+		causes = append(causes, fmt.Sprintf("container %s is not ready", p.UnreadyContainer))
+	}
+	return strings.Join(causes, "; ")
 }
 
 // ProblemVolumeNotBound is the Problem of a Pod whose PVC reports one, while the scheduler still waits.

@@ -20,7 +20,9 @@ type Finding struct {
 	NormalAtStart bool
 	// ExplainsOutage is true if Ready should report this finding, and not the missing leader.
 	ExplainsOutage bool
-	Again          time.Duration // when to reconcile again; 0 means the default
+	// Remedy says what the operator does about an outage, or why it does nothing. Ready adds it to its message.
+	Remedy string
+	Again  time.Duration // when to reconcile again; 0 means the default
 }
 
 // Subject says which check has made a finding, and about what. The status keeps that of a stall, so that a later
@@ -84,10 +86,15 @@ func (f findings) first() Finding {
 		f.unplaced,
 		f.rule,
 	}
+	var found Finding
 	if i := slices.IndexFunc(ranking, func(f Finding) bool { return f.Reason != "" }); i >= 0 {
-		return ranking[i]
+		found = ranking[i]
 	}
-	return Finding{}
+	// The rule's remedy goes with any finding that does not keep it from acting, such as a stall from before the outage.
+	if blocked := f.rejected.Reason != "" || f.nameConflict.Reason != "" || f.oldOwner.Reason != ""; !blocked {
+		found.Remedy = f.rule.Remedy
+	}
+	return found
 }
 
 // ifStalled returns the finding if it is a stall. A stall that a check has just found also explains an outage.
@@ -124,7 +131,7 @@ func Conclude(o Observation, step Step, out Outcome) Finding {
 func (s Step) finding() Finding {
 	return Finding{
 		Subject: s.Subject, Reason: s.Reason, Message: s.Message, Stalled: s.Stalled,
-		NormalAtStart: s.NormalAtStart, ExplainsOutage: s.ExplainsOutage, Again: s.RequeueAfter,
+		NormalAtStart: s.NormalAtStart, ExplainsOutage: s.ExplainsOutage, Remedy: s.Remedy, Again: s.RequeueAfter,
 	}
 }
 
@@ -132,6 +139,6 @@ func (s Step) finding() Finding {
 func (f Finding) step(actions ...Action) Step {
 	return Step{
 		Subject: f.Subject, Reason: f.Reason, Message: f.Message, Stalled: f.Stalled,
-		NormalAtStart: f.NormalAtStart, ExplainsOutage: f.ExplainsOutage, Actions: actions, RequeueAfter: f.Again,
+		NormalAtStart: f.NormalAtStart, ExplainsOutage: f.ExplainsOutage, Remedy: f.Remedy, Actions: actions, RequeueAfter: f.Again,
 	}
 }

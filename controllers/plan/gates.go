@@ -234,13 +234,13 @@ func settled(o Observation, m member) Finding {
 		// Point the user to the Pod's events, because the operator may lack permission to read them.
 		return Finding{
 			Subject: subject, Reason: reason, Stalled: true,
-			Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: %s%s", p.Name, parenthesis(why),
+			Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: %s%s", p.Name, parenthesis(why, WaitsFor(o, p)),
 				shellquote.Command("kubectl describe pod -n %s %s", o.Want.Namespace, p.Name), o.foreignMemberAdvice(m)),
 		}
 	case !p.Ready:
 		return Finding{
 			Subject: subject, Reason: reason, NormalAtStart: reason == v1alpha1.ReasonMemberNotReady,
-			Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why)),
+			Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why, WaitsFor(o, p))),
 		}
 	case !o.caughtUp(m):
 		return Finding{

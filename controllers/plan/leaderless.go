@@ -67,21 +67,6 @@ func leaderEvident(o Observation) bool {
 	return LeaderConfirmed(o) || slices.ContainsFunc(voterSet(o), func(m member) bool { return m.pod.mayServe() && m.pod.Ready })
 }
 
-// triedRevisions returns the stored revisions that a member may have had while there was a leader, sorted. The Pods that
-// exist when an outage is first seen count too, because their revision may have caused it.
-func triedRevisions(o Observation) []string {
-	tried := slices.DeleteFunc(slices.Clone(o.Memory.TriedRevisions), func(name string) bool {
-		return name != o.Revision.Name && !slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == name })
-	})
-	if o.Memory.Leaderless.Since.IsZero() || leaderEvident(o) {
-		for _, p := range o.Pods {
-			tried = append(tried, p.Revision)
-		}
-	}
-	slices.Sort(tried)
-	return slices.Compact(tried)
-}
-
 // leaderlessFor returns how long a majority of the voters has been running without a leader that commits. Only the voters for which counts
 // returns true can be part of that majority.
 //
@@ -141,6 +126,9 @@ func restartWithoutLeader(o Observation) (Step, bool) {
 		return s, true
 	}
 	if f := gateElectionWait(o); f.Cause() == Present {
+		if !f.Stalled {
+			f.Remedy = "The operator restarts outdated voters without a leader, and is waiting: " + f.Message
+		}
 		return refused(f)
 	}
 	next, obstacle := nextWithoutLeader(o)
@@ -148,11 +136,19 @@ func restartWithoutLeader(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	if o.View.Leader >= 0 || !agreed(o) { // a leader may be about to commit
-		return refused(gateLeader(o))
+		f := gateLeader(o)
+		f.Remedy = restartingVoters
+		return refused(f)
 	}
-	return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("restarting Pod %s: it is outdated, and the voters elect no leader", next.pod.Name),
+	message := fmt.Sprintf("restarting Pod %s: it is outdated, and the voters elect no leader", next.pod.Name)
+	if suspectFor(o, next) {
+		message += fmt.Sprintf("; the requested restart overrides the refusal of revision %s, which may have failed", o.Revision.Name)
+	}
+	s, ok := do(v1alpha1.ReasonReplacingBroken, message,
 		CheckPod{NodeID: next.id, Claim: next.claim.Name, Revision: o.Revision.Name},
 		DeletePod{Pod: next.pod.Name, UID: next.pod.UID, NodeID: next.id})
+	s.Remedy = restartingVoters
+	return s, ok
 }
 
 // outdatedVoters returns the voters whose Pods have an old revision, or predate a requested restart.
@@ -236,9 +232,15 @@ func nextWithoutLeader(o Observation) (next member, obstacle string) {
 
 // unfitToRestart says why the voter might not come back with its disk, or returns "".
 func unfitToRestart(o Observation, m member) string {
-	switch {
-	case !m.pod.mayServe() || !o.responds(m):
+	if !m.pod.mayServe() || !o.responds(m) {
 		return "it does not respond"
+	}
+	return unfitToRecreate(o, m)
+}
+
+// unfitToRecreate is the part of unfitToRestart that Kubernetes knows.
+func unfitToRecreate(o Observation, m member) string {
+	switch {
 	case m.pod.NodeSilent:
 		return "its node does not respond, so the Pod could not be replaced"
 	case !o.diskThere(m):
@@ -252,18 +254,18 @@ func unfitToRestart(o Observation, m member) string {
 }
 
 // unfitToSpread says why the voter must not get the wanted revision or the requested restart without a gate, or returns "".
-// What a member has had under a leader may have failed its canary or its trial, or have caused the outage.
 func unfitToSpread(o Observation, m member) string {
 	const tryAgain = "; revert the spec, or correct it again"
 	changes := o.onOldRevision(m.pod)
-	tried := slices.ContainsFunc(triedRevisions(o), o.wantedForVoters)
+	overridden := o.olderThanRestart(m.pod) && restartRequestedInOutage(o)
 	getsAnother := !o.wantedForVoters(revisionForNewPod(o, m, false))
 	newRestart := o.olderThanRestart(m.pod) && !restartBeganWithLeader(o)
 	switch {
-	case changes && tried && !o.update().reverts():
-		return fmt.Sprintf("a member had revision %s before the leader was lost%s", o.Revision.Name, tryAgain)
 	case getsAnother || (changes && revisionFailsElsewhere(o, m)):
 		return fmt.Sprintf("revision %s fails on another member%s", o.Revision.Name, tryAgain)
+	case suspectFor(o, m) && !overridden:
+		return fmt.Sprintf("revision %s may have failed on a member before the leader was lost%s. To apply it anyway, run: %s",
+			o.Revision.Name, tryAgain, o.restartCommand())
 	case newRestart:
 		return ""
 	case !changes:
@@ -274,6 +276,15 @@ func unfitToSpread(o Observation, m member) string {
 	return ""
 }
 
+// suspectFor reports whether a restart would give the voter a revision that may have failed, other than in a revert.
+func suspectFor(o Observation, m member) bool {
+	return o.onOldRevision(m.pod) && mayHaveFailed(o) && !o.update().reverts()
+}
+
+func restartRequestedInOutage(o Observation) bool {
+	return o.restartDue().After(o.Memory.Leaderless.Since)
+}
+
 // restartBeganWithLeader reports whether a Pod was created between the request for a restart and the loss of the leader.
 func restartBeganWithLeader(o Observation) bool {
 	return slices.ContainsFunc(o.Pods, func(p Pod) bool { return !o.olderThanRestart(&p) && p.Created.Before(o.Memory.Leaderless.Since) })
@@ -281,30 +292,4 @@ func restartBeganWithLeader(o Observation) bool {
 
 func (o Observation) restartCommand() string {
 	return shellquote.Command("kubectl quorum restart -n %s %s", o.Want.Namespace, o.Want.Name)
-}
-
-// longWithoutLeader is the stall of a quorum whose voters have been running without a leader for rollout.memberTimeout.
-// symptom is what gateLeader reports.
-func longWithoutLeader(o Observation, symptom Finding) Finding {
-	if leaderlessFor(o, func(member) bool { return true }) <= o.Want.MemberTimeout {
-		return Finding{}
-	}
-	voters := voterSet(o)
-	running := voters[slices.IndexFunc(voters, func(m member) bool { return m.pod.mayServe() })]
-	next := "If the cause is in the spec, correct it: the operator then restarts the voters without a leader"
-	switch {
-	case leaderlessFor(o, o.responds) > 0 && o.View == nil:
-		next = "The operator restarts none of them, because none says that it is a voter. Their disks may have been emptied"
-	case leaderlessFor(o, o.responds) == 0 || unreachableLeader(o).Cause() != Absent:
-		next = "The operator restarts no voter while it cannot reach enough of them on port 8080"
-	case len(outdatedVoters(o)) > 0:
-		_, obstacle := nextWithoutLeader(o)
-		next = cmp.Or(obstacle, next)
-	}
-	return Finding{
-		Reason: v1alpha1.ReasonNoLeader, Stalled: true, Again: pollQuiet,
-		Message: fmt.Sprintf("%s. The voters have been unready for more than %s (rollout.memberTimeout). A NetworkPolicy, a service mesh or DNS "+
-			"may keep them from reaching each other on port 9093, or the timeouts in spec.raft may be too short. To find out, run %s. %s",
-			symptom.Message, o.Want.MemberTimeout, shellquote.Command("kubectl logs -n %s %s", o.Want.Namespace, running.pod.Name), next),
-	}
 }

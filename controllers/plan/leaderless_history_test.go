@@ -54,7 +54,8 @@ func TestPlantedBugsWithoutALeaderAreFound(t *testing.T) {
 	}{
 		{"the deletion of a PVC is ignored", "completes the deletion", blind(claims(func(c *Claim) { c.Deleting = false }, voters...))},
 		{"a cordon is ignored", "cannot come back", blind(claims(func(c *Claim) { c.PinnedTo = PinnedNode{} }, voters...))},
-		{"every revision is new", "had under a leader", blind(func(o *Observation) { o.Memory.TriedRevisions = nil })},
+		{"every revision is new", "failed under a leader", blind(func(o *Observation) { o.Memory.TriedRevisions = nil })},
+		{"every revision is healthy", "failed under a leader", blind(func(o *Observation) { o.Memory.HealthyRevisions = o.Memory.TriedRevisions })},
 		{"restarts are forgotten", "twice", blind(func(o *Observation) { o.Memory.Leaderless.Restarted = nil })},
 		{"no wait for an election", "has run for only", blind(pods(func(p *Pod) { p.Started = p.Started.Add(-electionWaitMin) }, voters...))},
 	} {
@@ -98,7 +99,12 @@ func playLeaderless(seed uint64, plan func(Observation) Step) (restarts int, fai
 	h := &separation{model: m, random: random, specs: 1, admitted: map[string]bool{}}
 	if random.IntN(2) == 0 {
 		h.newSpec()
-		for range random.IntN(60) {
+		steps := random.IntN(60)
+		if seed%8 == 0 { // the first updated member runs, and never becomes ready
+			m.separates = func(p *modelPod) bool { return p.Revision == m.revision }
+			steps += 50
+		}
+		for range steps {
 			m.reconcile(everything)
 		}
 	}
@@ -171,7 +177,7 @@ func (m *model) enforcePolicy() {
 // outageState is the model's own record of what has happened with and without a leader.
 type outageState struct {
 	lastLed   time.Time       // when there last was a leader
-	tried     map[string]bool // revisions that a member had under a leader, as far as the status can tell
+	failed    map[string]bool // revisions that have failed under a leader, as far as the status can tell
 	spec      string          // the revision and restart to which restarted refers
 	restarted []int32
 	restarts  int // in the whole history
@@ -179,18 +185,28 @@ type outageState struct {
 
 func (m *model) noteOutage() {
 	out := &m.outage
-	if out.tried == nil || m.memory.Revision == "" {
-		out.tried = map[string]bool{}
+	if m.leader >= 0 {
+		out.lastLed, out.restarted = m.now, nil
 	}
-	if m.leader < 0 {
+}
+
+// noteFailures records the revisions that fail under a leader while the operator looks.
+func (m *model) noteFailures() {
+	out := &m.outage
+	if out.failed == nil || m.memory.Revision == "" { // the status is lost
+		out.failed, out.restarted = map[string]bool{}, nil
+	}
+	maps.DeleteFunc(out.failed, func(revision string, _ bool) bool { return !slices.Contains(m.revisions, revision) })
+	if unnoticed := !m.memory.Leaderless.Since.IsZero(); m.leader < 0 || unnoticed {
 		return
 	}
-	out.lastLed, out.restarted = m.now, nil
-	if unnoticed := !m.memory.Leaderless.Since.IsZero(); unnoticed { // the operator has seen no sign of this leader
-		return
-	}
-	for _, p := range m.pods {
-		out.tried[p.Revision] = true
+	long := func(since time.Time) bool { return m.now.Sub(since) > 65*time.Second }
+	for id, p := range m.pods {
+		crashed := !p.Running && !p.crashed.IsZero()
+		cutOff := p.Running && !p.Silent && !m.silent && m.isCut(id) && long(m.cut[id]) && long(p.Started) && long(m.electedAt)
+		if !p.Terminating && (crashed || cutOff) {
+			out.failed[p.Revision] = true
+		}
 	}
 }
 
@@ -202,10 +218,7 @@ func (m *model) longLeaderless() bool {
 // checkLeaderless checks a step of the rule restartWithoutLeader.
 func (m *model) checkLeaderless(s Step) {
 	out := &m.outage
-	if m.memory.Revision == "" { // the status is lost
-		out.tried, out.restarted = map[string]bool{}, nil
-	}
-	maps.DeleteFunc(out.tried, func(revision string, _ bool) bool { return !slices.Contains(m.revisions, revision) })
+	m.noteFailures()
 	if spec := fmt.Sprint(m.revision, m.want.RestartedAt); spec != out.spec {
 		out.spec, out.restarted = spec, nil
 	}
@@ -224,8 +237,8 @@ func (m *model) checkLeaderless(s Step) {
 		m.fail("the restart of voter %d completes the deletion of its PVC\n%s", id, m)
 	case c.PinnedTo != PinnedNode{Name: c.PinnedTo.Name}:
 		m.fail("voter %d is restarted, and cannot come back\n%s", id, m)
-	case p.Revision != m.revision && out.tried[m.revision] && !reverts:
-		m.fail("voter %d gets a revision that a member had under a leader\n%s", id, m)
+	case p.Revision != m.revision && out.failed[m.revision] && !reverts && !m.want.RestartedAt.After(out.lastLed):
+		m.fail("voter %d gets a revision that has failed under a leader\n%s", id, m)
 	case p.Revision == m.revision && !p.Created.Before(m.want.RestartedAt):
 		m.fail("voter %d is restarted although it is up to date\n%s", id, m)
 	case slices.Contains(out.restarted, id):

@@ -55,6 +55,10 @@ func TestRestartWithoutALeader(t *testing.T) {
 	sameRevision := pods(func(p *Pod) { p.Revision = newRevision }, 0, 1, 2, 1000, 1001)
 	restartAgo := func(d time.Duration) change { return want(func(w *Want) { w.RestartedAt = now.Add(-d) }) }
 	pinned := func(node PinnedNode) change { return claims(func(c *Claim) { c.PinnedTo = node }, 2) }
+	failedAlike := func(o *Observation) {
+		o.Revisions = append(o.Revisions, OldRevision{Name: "alike"})
+		o.Revision.VotersAlike, o.Memory.TriedRevisions = []string{"alike"}, []string{"alike"}
+	}
 	again := func(o *Observation) { o.Memory.Leaderless.Restarted = []int32{0, 1, 2} }
 	run(t, map[string]row{
 		"a corrected spec is applied":                  restarts(2),
@@ -71,11 +75,15 @@ func TestRestartWithoutALeader(t *testing.T) {
 		"nor while a member leads":                     waits(v1alpha1.ReasonLeaderNotConfirmed, leader(1)),
 		"nor while the quorum is paused":               waits(v1alpha1.ReasonPaused, want(func(w *Want) { w.Paused = true })),
 		"nor while a recovery is requested":            nothing(requested("")),
-		"a revision that a member had is not spread":   nothing(triedBefore),
-		"not by a restart either":                      nothing(triedBefore, restartAgo(time.Second)),
-		"unless it is the stable one":                  restarts(2, triedBefore, stable(newRevision)),
-		"or the previous one":                          restarts(2, triedBefore, func(o *Observation) { o.Memory.Update.PreviousRevision = newRevision }),
-		"nor one that fails on an observer":            nothing(corrected(time.Minute, 1000), crashed("", 1000)),
+		"a revision that has run well is spread":       restarts(2, triedBefore, watched),
+		"but not one that may have failed":             nothing(triedBefore),
+		"nor one that is the same for voters":          nothing(watched, failedAlike),
+		"nor for a restart from before the outage":     nothing(triedBefore, restartAgo(6*time.Minute)),
+		"a later restart overrides that":               restarts(2, triedBefore, restartAgo(time.Second)),
+		"but no other guard":                           nothing(triedBefore, restartAgo(2*time.Minute), corrected(time.Minute, 1000), crashed("", 1000)),
+		"a revert to the stable revision is applied":   restarts(2, triedBefore, stable(newRevision)),
+		"and one to the previous revision":             restarts(2, triedBefore, func(o *Observation) { o.Memory.Update.PreviousRevision = newRevision }),
+		"a revision that fails on an observer is not":  nothing(corrected(time.Minute, 1000), crashed("", 1000)),
 		"an observer that restarts goes first":         waits(v1alpha1.ReasonMemberTerminating, pods(func(p *Pod) { p.Terminating, p.TerminatingSince = true, now }, 1000)),
 		"a voter that does not respond is skipped":     restarts(1, unanswering(2)),
 		"and one whose node is silent":                 restarts(1, pods(func(p *Pod) { p.NodeSilent = true }, 2)),
@@ -118,6 +126,32 @@ func TestALongOutageStallsAndNamesTheNextStep(t *testing.T) {
 		if !s.Stalled || s.Reason != v1alpha1.ReasonNoLeader || !strings.Contains(s.Message, want) || !strings.Contains(s.Message, "kubectl logs -n shop orders-0") {
 			t.Errorf("got %s (stalled: %t): %s\nwant a stall with %q", s.Reason, s.Stalled, s.Message, want)
 		}
+	}
+}
+
+func TestTheRemedyIsNamedAfterAMinute(t *testing.T) {
+	const minute = 61 * time.Second
+	for want, o := range map[string]Observation{
+		"is restarting the voters":                    separated(leaderlessSince(minute)),
+		"anyway, run: kubectl quorum restart -n shop": separated(leaderlessSince(minute), triedBefore),
+		"Pod orders-2 is shutting down":               separated(leaderlessSince(minute), terminating(2)),
+		"kubectl delete pod -n shop orders-2":         separated(leaderlessSince(minute), noView, unanswering(0, 1, 2)),
+		"kubectl delete pod -n shop orders-0":         separated(leaderlessSince(minute), noView, unanswering(0, 1, 2), deletingClaim(2), cordoned(1)),
+	} {
+		s := Next(o)
+		if s.Stalled || !strings.Contains(s.Remedy, want) {
+			t.Errorf("got the remedy %q (stalled: %t), want %q", s.Remedy, s.Stalled, want)
+		}
+		earlier := Finding{Subject: Subject{Check: "Rollout"}, Reason: v1alpha1.ReasonMemberNotReady, Stalled: true}
+		if got := Conclude(o, s, Outcome{Earlier: earlier}); got.Reason != earlier.Reason || got.Remedy != s.Remedy {
+			t.Errorf("after an earlier stall, got %+v, want that stall with the remedy %q", got, s.Remedy)
+		}
+		if got := Conclude(o, s, Outcome{Rejected: Finding{Reason: v1alpha1.ReasonRefusedForNow}}); got.Remedy != "" {
+			t.Errorf("a rejected step has the remedy %q", got.Remedy)
+		}
+	}
+	if s := Next(separated(noView, unanswering(0, 1, 2), pods(func(p *Pod) { p.Ready = true }, 0))); s.Remedy != "" {
+		t.Errorf("a quorum with a ready voter has the remedy %q", s.Remedy)
 	}
 }
 

@@ -7,6 +7,7 @@ func Remember(o Observation) Memory {
 	m := o.Memory
 	m.HibernatedRevision = hibernatedRevision(o)
 	m.TriedRevisions = triedRevisions(o)
+	m.HealthyRevisions = healthyRevisions(o)
 	m.Leaderless = m.Leaderless.advance(o)
 	m.Update = o.update()
 	m.NodeGoneSince = goneNodes(o)

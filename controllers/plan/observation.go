@@ -285,7 +285,10 @@ type Pod struct {
 	Rejected bool
 	// ErrorCode is the error code of the last termination message, such as CLUSTER_ID_MISMATCH, or "".
 	ErrorCode string
-	Restarts  int32 // how often the member's container has restarted in this Pod
+	ErrorText string // the sentence that follows ErrorCode, cut and escaped
+	// UnreadyContainer is a container other than the member's that runs and is not ready, or "".
+	UnreadyContainer string
+	Restarts         int32 // how often the member's container has restarted in this Pod
 
 	Zone        string   // the zone of the Pod's node; empty if the node has none, or if ZoneUnknown
 	ZoneUnknown bool     // the operator could not read the node
@@ -408,8 +411,8 @@ type View struct {
 	At          time.Time
 	// Unreachable is the newest leader that followers name, if it did not respond itself.
 	Unreachable *FollowedLeader
-	// PeerError is why a voter without a leader cannot reach a peer, if one reports that.
-	PeerError *PeerError
+	// PeerErrors are the reports of the members that have no leader and cannot reach a peer, by node ID.
+	PeerErrors map[int32]PeerError
 
 	// Committed is true once the leader has committed a record in its epoch. Only then is its high
 	// watermark reliable.
@@ -433,10 +436,10 @@ type View struct {
 	DataLimit int64
 }
 
-// PeerError is a voter's report that it cannot connect to a peer.
+// PeerError is a member's report that it cannot connect to a peer.
 type PeerError struct {
-	From, To int32  // node IDs; To is -1 for a bootstrap server
-	Text     string // the address and the error
+	To   int32  // the node ID, or -1 for a bootstrap server
+	Text string // the address and the error
 }
 
 // FollowedLeader is a leader that is known only from its followers' responses.
@@ -496,7 +499,9 @@ type Memory struct {
 	Update           Update
 	// TriedRevisions are the stored revisions that a member has had while there was a leader, sorted.
 	TriedRevisions []string
-	Leaderless     Leaderless
+	// HealthyRevisions are the revisions that the operator has watched from their first Pod without a failure, sorted.
+	HealthyRevisions []string
+	Leaderless       Leaderless
 	// HibernatedRevision is the last revision that worked before a hibernation. It is "" once the voters have Pods again.
 	HibernatedRevision string
 	// HandoffFailures counts the failed handoffs since the last successful one. It determines the backoff.

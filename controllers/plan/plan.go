@@ -12,7 +12,7 @@ import (
 // Step is what one reconcile does, and why. At most one of its actions is disruptive, and that one is
 // the last. After an action has failed, Results.Admit decides which of the others are skipped.
 type Step struct {
-	// Subject and the fields up to ExplainsOutage are those of the step's Finding.
+	// Subject and the fields up to Remedy are those of the step's Finding.
 	Subject
 	// Reason is a condition reason from package v1alpha1, and Message is its text. They contain no current
 	// time or offset, so they change only when the situation does.
@@ -20,6 +20,7 @@ type Step struct {
 	Stalled         bool // progress needs a user's action, not just time
 	NormalAtStart   bool
 	ExplainsOutage  bool
+	Remedy          string
 	Failed          bool // a failed read holds up the step, which stalls the quorum if it lasts as long as a failed action would
 	Actions         []Action
 	RequeueAfter    time.Duration // delay until the next reconcile; always set, because members send no watch events

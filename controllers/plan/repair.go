@@ -148,7 +148,7 @@ func noQuorum(o Observation) (Step, bool) {
 		refusal.Message = tooFew + parenthesis(unhealthyVoter(o, noNodeID).Message)
 		return refused(refusal)
 	}
-	return refused(cmp.Or(longWithoutLeader(o, refusal), refusal))
+	return refused(withoutLeader(o, refusal))
 }
 
 // firstBrokenVoter names the first voter that has been unable to run or store records for a while, and

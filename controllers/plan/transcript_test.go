@@ -71,6 +71,23 @@ var scenarios = map[string]func(*recorder){
 		r.recordUntil(stalled)
 		r.update("r2")
 	},
+	"policy-with-label": func(r *recorder) {
+		r.update("r2")
+		r.recordUntil(hasReason(v1alpha1.ReasonSettling))
+		r.event("a NetworkPolicy of the same commit separates the members, unless they have a label of revision r2")
+		r.separates = func(p *modelPod) bool { return p.Revision != "r2" }
+	},
+	"outage-after-failed-canary": func(r *recorder) {
+		r.event("members of revision r2 cannot reach the others")
+		r.separates = func(p *modelPod) bool { return p.Revision == "r2" }
+		r.update("r2")
+		r.recordUntil(stalled)
+		r.event("a NetworkPolicy admits only the members of revision r2")
+		r.separates = func(p *modelPod) bool { return p.Revision != "r2" }
+		r.recordFor(2 * time.Minute)
+		r.event("the user requests a restart")
+		r.want.RestartedAt = r.now
+	},
 	"lost-disk": func(r *recorder) {
 		r.event("the user deletes the PVC and the Pod of voter 2")
 		r.loseDisk(2)

@@ -39,6 +39,18 @@ func TestLeaderless(t *testing.T) {
 	})
 }
 
+// TestPolicyWithItsLabel applies a policy together with the label that it requires, with default settings. The canary has the label
+// before the voters lose their leader, and the quorum must come back without another change.
+func TestPolicyWithItsLabel(t *testing.T) {
+	onPods(t, func(s *suite) {
+		s.Name = "orders"
+		s.step("install the operator", s.Install)
+		s.step("a quorum forms", func(ctx context.Context) (string, error) { return s.formWith(ctx, "{observers: {replicas: 1}}") })
+		s.step("the canary gets the label, and the policy separates the voters", s.separateAfterCanary)
+		s.step("read everything back", s.ReadBack)
+	})
+}
+
 // create applies a quorum with a spec in YAML's flow style.
 func (s *suite) create(ctx context.Context, spec string) error {
 	const manifest = "---\n{apiVersion: kraft-operator.io/v1alpha1, kind: MetadataQuorum, metadata: {name: %s, namespace: %s}, spec: %s}"
@@ -81,11 +93,7 @@ const admittedLabel = "network"
 // repairSeparated separates the members until their Pods have a label, and adds that label to the spec. Meanwhile it removes
 // the DNS settings of the other quorum.
 func (s *suite) repairSeparated(ctx context.Context, withoutDNS *suite) (string, error) {
-	defer func() {
-		if _, err := s.Show(exec.CommandContext(context.WithoutCancel(ctx), "nft", "delete table ip separation")); err != nil {
-			s.Printf("     nft: %v", err)
-		}
-	}()
+	defer s.endSeparation(ctx)
 	s.Printf("   drop the packets on port 9093 of Pods without the label %s", admittedLabel)
 	if err := s.separateUnlabelled(ctx); err != nil {
 		return "", err
@@ -98,13 +106,53 @@ func (s *suite) repairSeparated(ctx context.Context, withoutDNS *suite) (string,
 	} else if mq.Status.Leader != nil {
 		return "", fmt.Errorf("%s has a leader, although its members should not resolve each other", mq.Name)
 	}
-	corrected := time.Now()
 	if err := withoutDNS.Patch(ctx, `{"spec":{"podTemplate":null}}`); err != nil {
 		return "", err
 	}
-	if err := s.Patch(ctx, fmt.Sprintf(`{"spec":{"podTemplate":{"metadata":{"labels":{%q:"quorum"}}}}}`, admittedLabel)); err != nil {
+	if err := s.addLabel(ctx); err != nil {
 		return "", err
 	}
+	return s.awaitRepair(ctx)
+}
+
+// separateAfterCanary adds the label, and enforces the policy as soon as the operator has seen the canary's new Pod under a leader.
+func (s *suite) separateAfterCanary(ctx context.Context) (string, error) {
+	if err := s.addLabel(ctx); err != nil {
+		return "", err
+	}
+	err := s.Wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
+		mq, err := s.Quorum(ctx)
+		if err == nil && len(mq.Status.Rollout.Leaderless.TriedRevisions) < 2 {
+			return "a canary with the label", nil
+		}
+		return "", err
+	})
+	if err != nil {
+		return "", err
+	}
+	defer s.endSeparation(ctx)
+	if err := s.separateUnlabelled(ctx); err != nil {
+		return "", err
+	}
+	if err := s.awaitMessage(ctx, "restarts outdated voters without a leader"); err != nil {
+		return "", err
+	}
+	return s.awaitRepair(ctx)
+}
+
+func (s *suite) addLabel(ctx context.Context) error {
+	return s.Patch(ctx, fmt.Sprintf(`{"spec":{"podTemplate":{"metadata":{"labels":{%q:"quorum"}}}}}`, admittedLabel))
+}
+
+func (s *suite) endSeparation(ctx context.Context) {
+	if _, err := s.Show(exec.CommandContext(context.WithoutCancel(ctx), "nft", "delete table ip separation")); err != nil {
+		s.Printf("     nft: %v", err)
+	}
+}
+
+// awaitRepair keeps enforcing the policy until the quorum is Ready. It must not stall meanwhile.
+func (s *suite) awaitRepair(ctx context.Context) (string, error) {
+	began := time.Now()
 	err := s.Wait(ctx, 4*time.Minute, func(ctx context.Context) (string, error) {
 		if err := s.separateUnlabelled(ctx); err != nil {
 			return "", err
@@ -124,7 +172,7 @@ func (s *suite) repairSeparated(ctx context.Context, withoutDNS *suite) (string,
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("Ready %s after the correction", scenario.Seconds(time.Since(corrected))), s.Appending(ctx)
+	return "Ready after " + scenario.Seconds(time.Since(began)), s.Appending(ctx)
 }
 
 // separateUnlabelled does what a network plugin does for a NetworkPolicy, for the Pods that exist now. It also cuts their

@@ -135,7 +135,9 @@ func slimPod(pod *corev1.Pod) {
 	})
 	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
 		for i, c := range statuses {
-			statuses[i] = corev1.ContainerStatus{Name: c.Name, State: c.State, LastTerminationState: c.LastTerminationState, RestartCount: c.RestartCount}
+			statuses[i] = corev1.ContainerStatus{
+				Name: c.Name, Ready: c.Ready, State: c.State, LastTerminationState: c.LastTerminationState, RestartCount: c.RestartCount,
+			}
 		}
 	}
 }
