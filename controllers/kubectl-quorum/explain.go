@@ -111,7 +111,7 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 			e.Outdated = append(e.Outdated, p.NodeID)
 		}
 	}
-	if gate := plan.SafeToRestart(seen); gate.Reason != "" && gate.Reason != step.Reason {
+	if gate := plan.SafeToRestart(seen); gate.Reason != "" && gate.Reason != step.Reason && step.Remedy == "" { // a remedy passes no gates
 		e.Gate = gate.Reason + ": " + gate.Message
 	}
 	e.compareWith(mq)
@@ -159,8 +159,11 @@ func (e *explanation) show(w io.Writer) error {
 		fmt.Fprintln(w, "\nThe operator is waiting, and checks again soon.")
 	}
 	if len(e.Outdated) > 0 {
-		fmt.Fprintf(w, "\nOutdated members: %s. They are restarted one at a time, the leader last.\n",
-			strings.Trim(strings.ReplaceAll(fmt.Sprint(e.Outdated), " ", ", "), "[]"))
+		var pods []string
+		for _, id := range e.Outdated {
+			pods = append(pods, plan.PodName(e.Name, id))
+		}
+		fmt.Fprintf(w, "\nOutdated members: %s.\n", strings.Join(pods, ", "))
 	}
 	if e.Gate != "" {
 		fmt.Fprintf(w, "\nNo member may be restarted now. %s\n", e.Gate)

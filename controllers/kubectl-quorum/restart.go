@@ -8,7 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -23,8 +25,8 @@ func newRestart(c *cluster) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restart NAME",
 		Short: "Restart all members, one at a time",
-		Long: `Start a rolling restart of all members, by setting spec.rollout.restartedAt. The operator restarts one member at a
-time, and the leader hands off first. The command does not wait for that.`,
+		Long: `Request a rolling restart of all members, by setting spec.rollout.restartedAt. The operator restarts one member at a
+time, and the leader hands off first. The command does not wait for that, but prints the operator's first report.`,
 		Example: "  kubectl quorum restart orders",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,9 +70,29 @@ func (c *cluster) restart(ctx context.Context, mq *v1alpha1.MetadataQuorum) erro
 	if err := c.setRestartedAt(ctx, mq, at); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "The operator is restarting the members of %s/%s, one at a time. To follow it, run: %s\n", mq.Namespace, mq.Name,
+	fmt.Fprintf(c.out, "Requested a restart of the members of %s/%s. To follow it, run: %s\n", mq.Namespace, mq.Name,
 		shellquote.Command("kubectl get mq -n %s %s --watch", mq.Namespace, mq.Name))
+	c.showResponse(ctx, mq)
 	return nil
+}
+
+// responseWait is how long a command waits for the operator to report on a request.
+const responseWait = 5 * time.Second
+
+// showResponse prints what the operator reports once it has seen a changed spec. An earlier status could name an obstacle that
+// the change has removed.
+func (c *cluster) showResponse(ctx context.Context, changed *v1alpha1.MetadataQuorum) {
+	var mq v1alpha1.MetadataQuorum
+	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, responseWait, true, func(ctx context.Context) (bool, error) {
+		err := c.Get(ctx, client.ObjectKeyFromObject(changed), &mq)
+		return err == nil && mq.Status.ObservedGeneration >= changed.Generation, nil
+	})
+	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
+	if err != nil || ready == nil {
+		fmt.Fprintf(c.out, "The operator has not reported on it yet. If this lasts, check that it is running: %s\n", findOperator)
+		return
+	}
+	fmt.Fprintf(c.out, "The operator reports %s: %s\n", ready.Reason, ready.Message)
 }
 
 // serverTime returns the API server's time, with which it stamps a dry run. This machine's clock may be ahead,

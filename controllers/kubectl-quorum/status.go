@@ -87,7 +87,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod, 
 	for _, c := range s.Conditions {
 		normal := metav1.ConditionTrue
 		switch c.Type {
-		case v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled, v1alpha1.ConditionPaused, v1alpha1.ConditionEarlierVolumesFound:
+		case v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled, v1alpha1.ConditionPaused, v1alpha1.ConditionEarlierVolumesFound, v1alpha1.ConditionCRDOutdated:
 			normal = metav1.ConditionFalse
 		}
 		if c.Status != normal && !said[c.Message] {

@@ -48,3 +48,15 @@ func TestStatusFirstSaysThatItIsOutOfDate(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsOutdatedCRDsOfAReadyQuorum(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{}
+	mq.Status.Conditions = []metav1.Condition{
+		{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue},
+		{Type: v1alpha1.ConditionCRDOutdated, Status: metav1.ConditionTrue, Message: "apply the CRDs"},
+	}
+	var out strings.Builder
+	if err := showStatus(&out, mq, nil, nil); err != nil || !strings.Contains(out.String(), "apply the CRDs") {
+		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
