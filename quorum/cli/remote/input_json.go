@@ -69,10 +69,12 @@ func readJSON(in io.Reader) iter.Seq2[input, error] {
 				break
 			}
 			var raw json.RawMessage
-			if err = values.Decode(&raw); errors.Is(err, io.EOF) {
-				if array {
-					err = errNoEnd
-				}
+			err = values.Decode(&raw)
+			if array && isCutOff(err) {
+				err = errNoEnd
+				break
+			}
+			if errors.Is(err, io.EOF) {
 				break
 			}
 			budget.left = maxJSON
@@ -112,9 +114,17 @@ func (b *budgetReader) Read(p []byte) (int, error) {
 
 var errNoEnd = errors.New("the array has no end: is the input complete?")
 
+// isCutOff reports whether the decoder has met the end of its input. Its error depends on the position and on the version of Go.
+func isCutOff(err error) bool {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return syntax.Error() == "unexpected end of JSON input"
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
 // endOfArray checks that the array is closed and that nothing follows it.
 func endOfArray(values *json.Decoder) error {
-	if _, err := values.Token(); errors.Is(err, io.EOF) {
+	if _, err := values.Token(); isCutOff(err) {
 		return errNoEnd
 	} else if err != nil {
 		return err

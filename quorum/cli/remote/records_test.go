@@ -128,6 +128,7 @@ func TestInputThatIsRefused(t *testing.T) {
 		{true, `{"value":"1"}`, `record 1: there is no "key": expected text, or null`},
 		{true, `{"key":"a","value":{"b":1}}`, "record 1: expected text in quotes, or null: jq's tojson turns other values into text"},
 		{true, `[{"key":"a","value":"1"}`, "the array has no end: is the input complete?"},
+		{true, `[{"key":"a","value":"1"},{"key":"b`, "the array has no end: is the input complete?"},
 		{true, `[{"key":"a","value":"1"},`, "the array has no end: is the input complete?"},
 		{true, `[{"key":"a","value":"1"}] [{"key":"b","value":"2"}]`, "something follows the array, and was not read: expected one array, or a stream of records (jq '.[]' makes one)"},
 		{false, "\xff\xfea\x00\t\x00\x00\xd8b\x00", "line 1: the input starts as UTF-16, but is damaged or cut off here"},
