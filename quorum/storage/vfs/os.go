@@ -88,7 +88,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	}
 	if err := lockFile(f); err != nil {
 		_ = f.Close()
-		return nil, err
+		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
 	return f, nil
 }
@@ -102,7 +102,11 @@ func (osFS) Locked(name string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	return isLocked(f)
+	locked, err := isLocked(f)
+	if err != nil {
+		return false, &fs.PathError{Op: "test the lock of", Path: name, Err: err}
+	}
+	return locked, nil
 }
 
 func (osFS) FreeSpace(dir string) (int64, error)  { free, _, err := space(dir); return free, err }
