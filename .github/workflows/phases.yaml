@@ -15,19 +15,19 @@ jobs:
     env:
       PHASES: ${{ inputs.phases }}
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v7
       with:
         fetch-depth: 0 # the upgrade tests build earlier releases from the history
         persist-credentials: false
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.26"
         check-latest: true
-    - uses: actions/setup-java@v4
+    - uses: actions/setup-java@v5
       with:
         distribution: temurin
         java-version: "21"
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     - if: ${{ !inputs.root && contains(inputs.phases, 'interop') }} # as root, .ci/run installs it
       run: sudo apt-get update && sudo apt-get install --yes kcat
     - if: ${{ !inputs.root }}

@@ -25,16 +25,16 @@ jobs:
       REPOSITORY: ${{ github.repository }}
       GH_TOKEN: ${{ github.token }}
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v7
       with:
         persist-credentials: false
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.26"
         check-latest: true
         cache: false
-    - uses: mamba-org/setup-micromamba@v2
-    - uses: sigstore/cosign-installer@v3
+    - uses: mamba-org/setup-micromamba@v3
+    - uses: sigstore/cosign-installer@v4.1.2
     - name: Check that the tag is the version of the source
       run: test "$GITHUB_REF_NAME" = "v$(hack/release/version)"
     - name: Build
@@ -60,7 +60,7 @@ jobs:
         subject-checksums: dist/release/checksums.txt
     - name: Sign the checksums
       working-directory: dist/release
-      run: cosign sign-blob --yes --new-bundle-format --bundle checksums.txt.sigstore.json checksums.txt
+      run: cosign sign-blob --yes --bundle checksums.txt.sigstore.json checksums.txt
     - name: Publish the files
       run: |
         awk -v version="${GITHUB_REF_NAME#v}" '/^## / {on = ($2 == version); next} on' CHANGELOG.md >dist/notes.md
