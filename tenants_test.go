@@ -190,7 +190,7 @@ func startCluster(t *testing.T) *cluster {
 	for _, name := range []string{"kraft-operator.io_metadataquorums.yaml", "kraft-operator.io_quorumrecoveries.yaml"} {
 		crd, err := exec.CommandContext(t.Context(), "git", "show", "caac3d4:config/crd/bases/"+name).Output()
 		if err != nil {
-			need.Missing(t, "the history lacks release 0.6.0: %v", err)
+			need.Missing(t, "Git cannot read release 0.6.0, which needs a full clone that this user owns: %v", err)
 		}
 		c.must(os.WriteFile(filepath.Join(crds, name), crd, 0o600))
 	}

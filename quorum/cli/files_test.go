@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -28,7 +29,7 @@ func TestConfigurationFromAPipe(t *testing.T) {
 	dir := t.TempDir()
 	name := fmt.Sprintf("/dev/fd/%d", r.Fd())
 	if _, err := os.Stat(name); err != nil {
-		t.Skip(err)
+		need.Missing(t, "this machine has no /dev/fd: %v", err)
 	}
 	if _, err := w.WriteString(strings.Replace(properties, "/data", dir, 1)); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // openTerminal returns a pseudo-terminal with input that is already typed, and a function that closes it and returns what it has shown.
@@ -16,7 +18,7 @@ func openTerminal(t *testing.T, typed string) (terminal *os.File, shown func() s
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skipf("no pseudo-terminals: %v", err)
+		need.Missing(t, "no pseudo-terminals: %v", err)
 	}
 	t.Cleanup(func() { _ = master.Close() })
 	number, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)

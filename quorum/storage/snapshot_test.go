@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -320,7 +321,7 @@ func TestPositionsBeyond31Bits(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte("the end"), size-7); err != nil {
-		t.Skip("no sparse files here")
+		need.Missing(t, "this file system has no sparse files: %v", err)
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -26,7 +27,7 @@ func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string,
 		hosts = append(hosts, fmt.Sprint("127.0.0.", i+1))
 		l, err := testport.Listen(t.Context(), "tcp", net.JoinHostPort(hosts[i], port))
 		if err != nil {
-			t.Skipf("this machine has too few loopback addresses: %v", err)
+			need.Missing(t, "this machine has too few loopback addresses: %v", err)
 		}
 		_, port, _ = net.SplitHostPort(l.Addr().String())
 		go func() { _ = s.Serve(l) }()

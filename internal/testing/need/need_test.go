@@ -2,6 +2,8 @@ package need
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -9,6 +11,8 @@ import (
 type outcome struct{ text string }
 
 func (*outcome) Helper() {}
+
+func (*outcome) Name() string { return "TestChart" }
 
 func (o *outcome) Fatalf(format string, args ...any) {
 	o.text += "failed: " + fmt.Sprintf(format, args...)
@@ -19,6 +23,7 @@ func (o *outcome) Skipf(format string, args ...any) {
 }
 
 func TestAMissingProgramFailsOnlyInCI(t *testing.T) {
+	t.Setenv("KRAFT_TEST_SKIPPED", "")
 	for ci, want := range map[string]string{"": "skipped: ", "true": "failed: "} {
 		t.Setenv("CI", ci)
 		var got outcome
@@ -28,5 +33,17 @@ func TestAMissingProgramFailsOnlyInCI(t *testing.T) {
 		if Program(&got, "no-such-program"); !strings.HasPrefix(got.text, want) || !strings.Contains(got.text, "no-such-program") {
 			t.Errorf("CI=%s, without the program: got %q, want %q and its name", ci, got.text, want)
 		}
+	}
+}
+
+func TestEachSkippedTestIsReportedInOneLine(t *testing.T) {
+	list := filepath.Join(t.TempDir(), "skipped")
+	t.Setenv("CI", "")
+	t.Setenv("KRAFT_TEST_SKIPPED", list)
+	Missing(new(outcome), "no %s:\nnot on PATH\n", "helm")
+	Missing(new(outcome), "no history")
+	const want = "TestChart: no helm: not on PATH\nTestChart: no history\n"
+	if got, err := os.ReadFile(list); err != nil || string(got) != want {
+		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 }

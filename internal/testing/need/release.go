@@ -16,7 +16,7 @@ func Release(ctx context.Context, t T, commit, pkg, dir string) string {
 		return strings.TrimSpace(string(out)), err
 	}
 	if out, err := run("git", "cat-file", "-e", commit); err != nil {
-		Missing(t, "this clone lacks commit %s: %s", commit, out)
+		Missing(t, "Git cannot read commit %s, which needs a full clone that this user owns: %s", commit, out)
 		return ""
 	}
 	root, err := run("git", "rev-parse", "--show-toplevel")

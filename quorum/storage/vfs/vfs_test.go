@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -374,7 +375,7 @@ func TestReadFileIsForSmallFiles(t *testing.T) {
 	}
 	defer f.Close()
 	if err := f.Truncate(1 << 40); err != nil { // a sparse file, which uses no space
-		t.Skip(err)
+		need.Missing(t, "this file system has no sparse files: %v", err)
 	}
 	if _, err := vfs.ReadFile(vfs.OS, name); err == nil || !strings.Contains(err.Error(), "expected a small file") {
 		t.Errorf("got %v", err)

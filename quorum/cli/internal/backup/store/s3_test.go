@@ -19,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -286,7 +287,7 @@ func TestNamesOutsideTheDirectoryAreRejected(t *testing.T) {
 func TestALoopOfLinksEndsTheWalk(t *testing.T) {
 	dir := t.TempDir()
 	if err := errors.Join(os.Symlink(".", dir+"/a"), os.Symlink(".", dir+"/b"), os.Symlink("self", dir+"/self")); err != nil {
-		t.Skip(err)
+		need.Missing(t, "this file system has no symbolic links: %v", err)
 	}
 	if got := list(t, open(t, dir, Options{FS: vfs.OS})); got["self"] != Unlistable {
 		t.Errorf("listed %v", got)
