@@ -4,13 +4,13 @@
 SHELL := /bin/bash -o pipefail
 .DEFAULT_GOAL := help
 
-# Builds are reproducible: the binaries depend only on their sources.
+# Builds are reproducible: the binaries depend only on their sources, and not on Git, which refuses another user's clone.
 # Tests use the same flags, so that the image, the tests and the demo share one build cache.
 export CGO_ENABLED ?= 0
-export GOFLAGS := $(GOFLAGS) -trimpath
+export GOFLAGS := $(GOFLAGS) -trimpath -buildvcs=false
 VERSION := $(shell hack/release/version)
 ARCH ?= $(shell go env GOARCH)
-GO_BUILD = GOOS=linux GOARCH=$* go build -buildvcs=false -ldflags="-s -w"
+GO_BUILD = GOOS=linux GOARCH=$* hack/release/patched-go go build -ldflags="-s -w"
 IMAGE ?= $(or $(IMG),localhost/kraft-operator:$(VERSION))
 
 LINT := go tool -modfile=hack/tools/lint.mod golangci-lint
@@ -45,8 +45,8 @@ demo-down: ## Remove the demo's cluster, data and images
 
 .PHONY: build
 build: ## Build both programs into bin/, for this machine
-	go build -buildvcs=false -o bin/manager .
-	go build -buildvcs=false -o bin/quorum ./quorum
+	go build -o bin/manager .
+	go build -o bin/quorum ./quorum
 
 IMAGE_PROGRAMS = /manager=dist/{arch}/manager /quorum=dist/{arch}/quorum
 IMAGE_FLAGS = --user 65532:65532 --entrypoint /manager --label org.opencontainers.image.version=$(VERSION) \
@@ -76,7 +76,7 @@ push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag
 
 .PHONY: release
 release: ## Build the release files into dist/release; REGISTRY=host/path is where the image and chart will be pushed
-	@hack/release/build
+	@hack/release/patched-go hack/release/build
 
 .PHONY: docs
 docs: ## Build the manual as a site into dist/site, and check its links; SERVE=1 serves it on localhost instead
@@ -136,8 +136,8 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 .PHONY: test
 test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version
 ifeq ($(shell uname -s),Linux)
-	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
-	@hack/tools/skipped
+	@hack/tools/skipped $(MAKE) --no-print-directory test-unit test-envtest test-realtime
+	@echo "test: passed. Tests that need root, Java or a browser are not part of it: see docs/testing.md."
 else
 	@echo "test: SKIPPED the tests of the server, the client, the commands and the running operator: they need Linux."
 	@echo "test: running those of consensus, storage, the protocol and the operator's planner."
@@ -148,7 +148,10 @@ endif
 PORTABLE_PACKAGES = $(addprefix ./quorum/,sim storage raft/... replica record group state identity wire config) \
 	$(addprefix ./controllers/,plan resources)
 
+QUICK_BUILD = GOFLAGS="$$(hack/tools/goflags)"
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
+# Put this before a command that selects tests with -run.
+SELECTED = hack/tools/selected
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
 TEST_TAGS = synctests
 CORES = $$(getconf _NPROCESSORS_ONLN)
@@ -162,8 +165,7 @@ SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumt
 
 .PHONY: test-unit
 test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
-	$(WITH_ENVTEST) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
-	go test -C hack/bench -vet=off -shuffle=on . ./figures
+	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
 
 .PHONY: test-long
 test-long: ## Run the operator's long specs, and test-core
@@ -171,19 +173,24 @@ test-long: ## Run the operator's long specs, and test-core
 
 .PHONY: test-core
 test-core: ## Run the tests of storage and elections with more seeds, and those of the core with its expensive assertions
-	$(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
-	$(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
+	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
+	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
+	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestDelivery$$/^[0-9]' -deliveries=24
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
+# go tool ignores the build flags in GOFLAGS, so it would compile the standard library a second time.
+GINKGO = go run github.com/onsi/ginkgo/v2/ginkgo
 PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
-	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
+	$(WITH_ENVTEST) $(QUICK_BUILD) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
 
+REALTIME_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=dist --exclude-dir='.?*' '^func TestRealTime' .)))
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time
-	go test -vet=off -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+	$(QUICK_BUILD) $(SELECTED) go test -vet=off -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' \
+		$(or $(REALTIME_PACKAGES),$(error no package has a TestRealTime function))
 
 # The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
 # the tests in concurrent_test.go do. The workers of the simulation share only their tally.
@@ -198,16 +205,16 @@ ONE_THREAD = -cpu=1 -parallel=2 -p=$(CORES)
 .PHONY: race
 race: ## Run the quorum's concurrent tests with the race detector
 	$(RACE) $(ONE_THREAD) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
-	$(RACE) ./quorum/storage -run '^TestReads(Concurrent|During)'
+	$(SELECTED) $(RACE) ./quorum/storage -run '^TestReads(Concurrent|During)'
 
 SEEDS ?= 2000
 SEED ?=
-SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
+SIM = $(SELECTED) GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
 sim: ## Run the simulation with SEEDS=n new seeds (also on full servers), with seeds starting at FROM=n, or with a trace for SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
 	$(if $(SEED),,$(SIM) -skip 'TestSimulation$$' -long)
-	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
+	$(if $(SEED)$(FROM),,$(SELECTED) go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
 HOURS ?= 8
 .PHONY: sim-nightly
@@ -225,11 +232,11 @@ sim-handoff: ## Simulate 10,000 handoffs each with 3, 5 and 7 voters, and show t
 HISTORIES ?= 100000
 .PHONY: histories
 histories: ## Run the operator's planner through HISTORIES=n random fault sequences with seeds starting at FROM=n, and check that injected bugs are found
-	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'Histories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES) $(if $(FROM),-first-history=$(FROM))
+	$(SELECTED) GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'Histories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES) $(if $(FROM),-first-history=$(FROM))
 
 .PHONY: test-tenants
 test-tenants: ## Run the operator beside 80 hostile quorums, and check that it fits its default memory limit
-	$(WITH_ENVTEST) $(GO_TEST) -tags=$(TEST_TAGS) -count=1 -timeout=1h -v . -run OneTeam -large 80
+	$(WITH_ENVTEST) $(SELECTED) $(GO_TEST) -tags=$(TEST_TAGS) -count=1 -timeout=1h -v . -run OneTeam -large 80
 
 FUZZTIME ?= 30s
 .PHONY: fuzz
@@ -242,12 +249,12 @@ bench: ## Run the benchmarks of the quorum
 
 ROUNDS ?= 3
 SYSTEMS ?= floor,hashicorp,etcd,ours,tls,bare
-BUILD_ETCD = go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd
+BUILD_ETCD = go build -C hack/bench -tags=etcd -o ../../bin/bench-etcd ./etcd
 # $(call side-by-side,SCENARIOS,SYSTEMS). etcd and NATS take minutes to compile, so they are built only if SYSTEMS includes them.
 define side-by-side
 @mkdir -p dist
-go build -buildvcs=false -o bin/quorum ./quorum
-go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$2),$(findstring nats,$2) -o ../../bin/bench .
+go build -o bin/quorum ./quorum
+go build -C hack/bench -tags=$(findstring etcd,$2),$(findstring nats,$2) -o ../../bin/bench .
 $(if $(findstring etcd,$2),$(BUILD_ETCD))
 $(if $(findstring nats,$2),go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2)
 bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
@@ -262,23 +269,23 @@ bin/bench-fleet-0.5.0: $(wildcard hack/bench/fleet/*.go)
 	rm -rf dist/fleet-0.5.0 && mkdir -p dist/fleet-0.5.0
 	git archive 29a8f32 go.mod go.sum quorum | tar -x -C dist/fleet-0.5.0
 	cp -r hack/bench/fleet dist/fleet-0.5.0
-	go build -C dist/fleet-0.5.0 -buildvcs=false -o ../../$@ ./fleet
+	go build -C dist/fleet-0.5.0 -o ../../$@ ./fleet
 	rm -rf dist/fleet-0.5.0
 
 READER_SCENARIOS = fanout,shared,start,restart
 .PHONY: bench-readers
 bench-readers: SYSTEMS = etcd,nats,ours
 bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during restarts, with etcd and NATS; SYSTEMS=ours skips those
-	go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
+	go build -C hack/bench -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
 	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
 
 .PHONY: bench-programs
 bench-programs: ## Build the programs that make bench-release runs
-	go build -buildvcs=false -o bin/quorum ./quorum
-	go build -C hack/bench -buildvcs=false -tags=etcd,nats -o ../../bin/bench .
-	go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-fleet ./fleet
+	go build -o bin/quorum ./quorum
+	go build -C hack/bench -tags=etcd,nats -o ../../bin/bench .
+	go build -C hack/bench -tags=etcd -o ../../bin/bench-fleet ./fleet
 	$(BUILD_ETCD)
-	go build -C hack/bench -buildvcs=false -o ../../bin/bench-nats github.com/nats-io/nats-server/v2
+	go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2
 
 .PHONY: bench-release
 bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=24 (root)
@@ -293,7 +300,7 @@ bench-growth: SYSTEMS = etcd,ours
 bench-growth: ## Measure the cost of readers, of 1, 10 and 100 times the keys, bytes, members, clients and groups, and of a limited link (root)
 	$(call side-by-side,growth,$(SYSTEMS))
 
-ON_PODS = go test -tags=e2e -vet=off -count=1 -timeout=0 -v ./hack/pods
+ON_PODS = $(SELECTED) go test -tags=e2e -vet=off -count=1 -timeout=0 -v ./hack/pods
 .PHONY: bench-files
 bench-files: ## Time a write until a sidecar's file changes, beside a mounted ConfigMap, on real Pods (root)
 	$(ON_PODS) -run '^TestFiles$$' -files
@@ -312,7 +319,7 @@ bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, CPU 
 TIMES ?= 100
 .PHONY: soak
 soak: ## Overwrite the same keys in a default quorum until TIMES=100 times its volume size is appended (root)
-	go test -tags=e2e -count=1 -timeout=0 -v ./quorum/e2e -run 'TestSoak' -soak=$(TIMES)
+	$(SELECTED) go test -tags=e2e -count=1 -timeout=0 -v ./quorum/e2e -run 'TestSoak' -soak=$(TIMES)
 
 RUNS ?= 10
 .PHONY: e2e
@@ -343,7 +350,7 @@ tutorial: ## Run the commands of docs/tutorial.md on a new cluster, and compare 
 
 .PHONY: e2e-rot
 e2e-rot: ## Flip 200 bits in the files of real processes under load; each member must repair itself
-	go test -tags=e2e -count=1 -timeout=2h -v ./quorum/e2e -run 'TestBitRot' -flips=200 $(if $(SEED),-seed=$(SEED))
+	$(SELECTED) go test -tags=e2e -count=1 -timeout=2h -v ./quorum/e2e -run 'TestBitRot' -flips=200 $(if $(SEED),-seed=$(SEED))
 
 .PHONY: e2e-quick
 e2e-quick: ## Run a three-minute subset of e2e, with processes only
@@ -396,7 +403,8 @@ lint: ## Run the linters and the import rules
 	lint=$$(go tool -n -modfile=hack/tools/lint.mod golangci-lint) && cd hack/bench && $$lint run
 
 .PHONY: vet-bench
-vet-bench: ## Compile the benchmarks' code for etcd and NATS, which lint leaves out because it takes minutes
+vet-bench: ## Test the benchmarks' module, and compile its code for etcd and NATS, which lint leaves out because it takes minutes
+	go test -C hack/bench -vet=off -shuffle=on . ./figures
 	go vet -C hack/bench -tags=etcd,nats ./...
 
 .PHONY: verify

@@ -58,7 +58,7 @@ func TestKafkaMessagesStayAtTheBorder(t *testing.T) {
 
 func list(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...).Output()
+	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list", "-buildvcs=false"}, args...)...).Output()
 	if err != nil {
 		t.Fatal(err)
 	}

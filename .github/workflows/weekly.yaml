@@ -14,6 +14,7 @@ jobs:
         - {phases: sim-seeds sim-handoff, root: false}
         - {phases: sim-nightly fuzz, root: false}
         - {phases: histories tenants, root: false}
+        - {phases: newcomer, root: false}
         - {phases: vulncheck, root: false}
         - {phases: interop-versions, root: false}
         - {phases: e2e-rot interop-silence, root: true}

@@ -94,7 +94,7 @@ type goPackage struct {
 func linked(ctx context.Context, platform string, programs []string) ([]goPackage, error) {
 	system, architecture, _ := strings.Cut(platform, "/")
 	env := []string{"GOOS=" + system, "GOARCH=" + architecture, "CGO_ENABLED=0"}
-	out, err := goCommand(ctx, env, append([]string{"list", "-deps", "-json=ImportPath,Dir,Module"}, programs...)...)
+	out, err := goCommand(ctx, env, append([]string{"list", "-buildvcs=false", "-deps", "-json=ImportPath,Dir,Module"}, programs...)...)
 	if err != nil {
 		return nil, err
 	}

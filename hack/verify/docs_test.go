@@ -18,6 +18,12 @@ import (
 // documents returns the path and text of every Markdown file of ours.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
+	return sources(t, ".md")
+}
+
+// sources returns the path and text of every file of ours with this suffix. It does not ask Git, which a source archive lacks.
+func sources(t *testing.T, suffix string) map[string]string {
+	t.Helper()
 	texts := make(map[string]string)
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -26,7 +32,7 @@ func documents(t *testing.T) map[string]string {
 		if d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "testdata"}, d.Name()) {
 			return filepath.SkipDir
 		}
-		if !d.IsDir() && strings.HasSuffix(path, ".md") {
+		if !d.IsDir() && strings.HasSuffix(path, suffix) {
 			text, err := os.ReadFile(path)
 			if err != nil {
 				return err
@@ -41,6 +47,9 @@ func documents(t *testing.T) map[string]string {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if len(texts) == 0 {
+		t.Fatalf("found no %s file", suffix)
 	}
 	return texts
 }

@@ -3,7 +3,6 @@ package verify
 import (
 	"go/build/constraint"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -137,13 +136,13 @@ func TestEachChangeCompilesEveryBuildTag(t *testing.T) {
 			}
 		}
 	}
-	out, err := exec.CommandContext(t.Context(), "git", "-C", root, "grep", "--untracked", "^//go:build ", "--", "*.go").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(out)) {
-		file, text, _ := strings.Cut(line, ":")
-		expression, err := constraint.Parse(strings.TrimSpace(text))
+	buildLine := regexp.MustCompile(`(?m)^//go:build .*`)
+	for file, text := range sources(t, ".go") {
+		line := buildLine.FindString(text)
+		if line == "" {
+			continue
+		}
+		expression, err := constraint.Parse(line)
 		if err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
