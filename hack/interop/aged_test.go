@@ -111,7 +111,7 @@ type agedLog struct {
 // newAgedLog plays every kind of step in each round, in a random order, with a snapshot between the rounds.
 func newAgedLog(t *testing.T, seed uint64) *agedLog {
 	l := &agedLog{t: t, rand: rand.New(rand.NewPCG(seed, 0)), newest: map[string]version{}}
-	l.voter = soleVoter(t, "controller.quorum.election.timeout.ms=200", "metadata.log.segment.bytes=2000000",
+	l.voter = soleVoter(t, "controller.quorum.election.timeout.ms=200", "metadata.log.segment.bytes=2000000", "min.compaction.lag.ms=0",
 		fmt.Sprint("delete.retention.ms=", l.rand.IntN(2)*86_400_000), "metadata.log.max.record.bytes.between.snapshots=2000000000")
 	l.config = readFile(t, l.voter.config)
 	quorum().output(t, "format", "--cluster-id", newUUID(), "--config", l.voter.config, "--standalone")

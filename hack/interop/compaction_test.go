@@ -37,7 +37,8 @@ func TestExamplesReadEveryKeyThroughACompaction(t *testing.T) {
 				need.Missing(t, "the client is not here: make interop says why")
 			}
 			proxy := newPausingProxy(t, test.findsEnd)
-			server := voter(t, "advertised.listeners=CLIENT://"+proxy.Addr().String(), "metadata.log.max.snapshot.interval.ms=200")
+			server := voter(t, "advertised.listeners=CLIENT://"+proxy.Addr().String(),
+				"metadata.log.max.snapshot.interval.ms=200", "min.compaction.lag.ms=0")
 			go proxy.forwardTo(server)
 			cli := program{"env", "QUORUM_BOOTSTRAP_SERVER=" + server, quorumBinary}
 			fill := func(prefix string) { // more than two responses hold

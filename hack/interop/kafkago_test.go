@@ -55,7 +55,7 @@ func TestKafkaGoReadsEachRecordOnce(t *testing.T) {
 	expectAll("elected")
 
 	cli.output(t, "put", "d", "1") // after the group's commits
-	m.restart(t, "metadata.log.max.snapshot.interval.ms=200")
+	m.restart(t, "metadata.log.max.snapshot.interval.ms=200", "min.compaction.lag.ms=0")
 	eventually(t, time.Minute, func() string {
 		if len(stored()) > 4 {
 			return "a snapshot"

@@ -60,7 +60,7 @@ func startPair(t *testing.T, topic string) *pair {
 	p.elect = func(compacts bool) {
 		p.leader.restart(t)
 		if compacts {
-			p.leader.restart(t, "metadata.log.max.snapshot.interval.ms=200")
+			p.leader.restart(t, "metadata.log.max.snapshot.interval.ms=200", "min.compaction.lag.ms=0")
 		} else {
 			p.leader.restart(t)
 		}

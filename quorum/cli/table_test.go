@@ -163,7 +163,7 @@ func TestCopyDoesNotEvaluateOldConditions(t *testing.T) {
 }
 
 func TestReadWarnsThatTombstonesMayBeMissing(t *testing.T) {
-	withShell(t, memquorum.Options{Voters: 1, Properties: []string{"metadata.log.max.snapshot.interval.ms=500"}}, func(s shell) {
+	withShell(t, memquorum.Options{Voters: 1, Properties: []string{"metadata.log.max.snapshot.interval.ms=500", "min.compaction.lag.ms=0"}}, func(s shell) {
 		s.want("", "put k 1", 0, "")
 		s.want("", "put k 2", 0, "")
 		time.Sleep(5 * time.Second)

@@ -306,7 +306,9 @@ func TestTableBehindASnapshotLoadsAgainOnlyIfATombstoneMayBeGone(t *testing.T) {
 	} {
 		for _, prefix := range []string{"", "a/"} {
 			t.Run(c.name+"/"+prefix, func(t *testing.T) {
-				o := memquorum.Options{Voters: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=1", "delete.retention.ms=" + c.retention}}
+				o := memquorum.Options{Voters: 1, Properties: []string{
+					"metadata.log.max.record.bytes.between.snapshots=1", "min.compaction.lag.ms=0", "delete.retention.ms=" + c.retention,
+				}}
 				withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
 					writer, member, laptop := openTable(t, q, q.Net.Dial, ""), q.Members[0], q.Net.AddHost("laptop")
 					write(t, writer, "a/kept=1", "a/gone=1")
@@ -340,6 +342,18 @@ func TestTablesWithPrefixesEqualTheModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=1", "delete.retention.ms=0"}}
 			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) { runModel(t, q, rand.New(rand.NewPCG(seed, 3))) })
+		})
+	}
+}
+
+// The same with two views of the topic, and with tombstones that expire a few seconds later.
+func TestTablesThatMixBothViewsEqualTheModel(t *testing.T) {
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{
+				"metadata.log.max.snapshot.interval.ms=200", "min.compaction.lag.ms=700", "delete.retention.ms=700",
+			}}
+			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) { runModel(t, q, rand.New(rand.NewPCG(seed, 4))) })
 		})
 	}
 }

@@ -52,6 +52,7 @@ func TestDefaults(t *testing.T) {
 		ShutdownTimeout: 5 * time.Second, HandoffMaxPause: 250 * time.Millisecond, HandoffCatchUpTimeout: 10 * time.Second,
 		TopicMode: Keyed, TopicName: "__cluster_metadata", TopicID: raft.UUID{15: 1}, ReadReplicas: ReadAuto,
 		ProducerIDExpiry: 24 * time.Hour, DeleteRetention: 24 * time.Hour, OffsetsRetention: 7 * 24 * time.Hour, MaxPendingAppends: 10000,
+		CompactionLag: 5 * time.Minute,
 		MaxBatchBytes: 8 << 20, MaxRequestBytes: 100 << 20, MaxQueuedBytes: 64 << 20, MaxConnections: 8000, MaxConnectionsIP: math.MaxInt32,
 		MaxConnectionRate: 1000, MaxConnectionsIdle: 10 * time.Minute, MaxObservers: 160, LogLevel: "info", LogFormat: "text",
 	}

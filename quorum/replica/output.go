@@ -85,6 +85,7 @@ type (
 		HighWatermark int64
 		LogStart      int64
 		Records       []byte // never nil
+		SnapshotEnd   int64  // with Records: the end of the snapshot with which the reader's view begins
 		Range         *Range // with Config.AsyncReads: the read that the driver must perform; nil if no records
 	}
 

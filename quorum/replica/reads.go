@@ -100,6 +100,7 @@ func (r *Replica) tryRead(p parkedRead, last bool) bool {
 		}
 		if len(records) > 0 {
 			result.Records = records
+			result.SnapshotEnd = r.topicFor(e).Compacted().End
 		}
 	}
 	r.answer(e.ID, result)
@@ -221,7 +222,7 @@ func (r *Replica) hasCommittedInEpoch() bool {
 
 // offsetByTime finds the first record at or after the requested timestamp.
 func (r *Replica) offsetByTime(e ListOffsets) {
-	search := &Search{timestamp: e.Timestamp, end: r.highWatermark, logOnly: r.cfg.Snapshots.Opaque}
+	search := &Search{topic: r.topicFor(e), timestamp: e.Timestamp, end: r.highWatermark, logOnly: r.cfg.Snapshots.Opaque}
 	if r.cfg.AsyncReads {
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.NoError), Search: search})
 		return

@@ -19,7 +19,7 @@ func (d *driver) defaults(volume int64) {
 	d.fs.SetVolumeSize(volume)
 	d.fs.SetCapacity(volume)
 	d.storage = storage.Options{SegmentBytes: 1 << 30, Reserve: 64 << 20, Ballast: storage.DefaultBallast}
-	d.snapshots = Snapshots{Bytes: 20 << 20, RetentionBytes: 100 << 20, DeleteRetention: time.Hour}
+	d.snapshots = Snapshots{Bytes: 20 << 20, RetentionBytes: 100 << 20, DeleteRetention: time.Hour, Lag: defaultLag}
 	d.reopen()
 	d.pass(10 * time.Second)
 }

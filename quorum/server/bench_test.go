@@ -103,7 +103,7 @@ func BenchmarkFetch(b *testing.B) {
 // BenchmarkFetchSnapshot fetches one 1 MiB chunk of a snapshot at a time over a socket. The client
 // does not allocate.
 func BenchmarkFetchSnapshot(b *testing.B) {
-	c := newSocketCluster(b, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
+	c := newSocketCluster(b, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000", "min.compaction.lag.ms=0")
 	leader := c.leader()
 	_, id := snapshotOf(c, leader, 8<<20)
 	w := newWireTo(b, leader, config.Controller)

@@ -66,7 +66,7 @@ func TestLargeFetches(t *testing.T) {
 // FetchSnapshot returns the file's bytes without copying them to the heap, even if the file is removed
 // while a slow reader is being served.
 func TestSnapshotsAreSentFromTheFile(t *testing.T) {
-	c := newSocketCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
+	c := newSocketCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000", "min.compaction.lag.ms=0")
 	leader := c.leader()
 	file, id := snapshotOf(c, leader, 8<<20)
 	content, err := os.ReadFile(file)

@@ -70,6 +70,7 @@ func (s *server) describeConfigs() *wire.DescribeConfigsResponse {
 	same("delete.retention.ms", s.cfg.DeleteRetention.Milliseconds())
 	set("max.message.bytes", s.cfg.MaxBatchBytes)
 	same("message.timestamp.type", "CreateTime")
+	set("min.compaction.lag.ms", s.cfg.CompactionLag.Milliseconds())
 	set("min.insync.replicas", v.Voters.Majority())
 	set("retention.bytes", -1)
 	set("retention.ms", -1)

@@ -22,7 +22,7 @@ func TestEveryReaderAdvances(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := &randomLog{rand: rand.New(rand.NewPCG(seed, 1)), opaque: seed%4 == 3, newest: map[string]int64{}}
-				config := []string{"metadata.log.segment.ms=4000", "metadata.log.max.snapshot.interval.ms=20000"}
+				config := []string{"metadata.log.segment.ms=4000", "metadata.log.max.snapshot.interval.ms=20000", "min.compaction.lag.ms=0"}
 				if l.opaque {
 					config = append(config, "topic.mode=opaque")
 				}
@@ -246,7 +246,7 @@ func (l *randomLog) read(w *wireClient, r testReader, at, end int64, stored []in
 // A large response is sent from its file, and must have a record too.
 func TestLargeResponseHasARecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 0, "metadata.log.max.snapshot.interval.ms=20000")
+		c := newCluster(t, 1, 0, "metadata.log.max.snapshot.interval.ms=20000", "min.compaction.lag.ms=0")
 		m := c.leader()
 		w := newWire(t, m)
 		write := func(b *record.Builder) int64 {

@@ -58,7 +58,7 @@
 // Open deletes partial files (.part and .tmp) first, because they may have filled the disk. It falls back from a
 // corrupt checkpoint to an older one if the log covers the difference; otherwise it fails with SNAPSHOT_MISSING.
 //
-// Clients see one topic (ReadFrom, Walk): the newest checkpoint's data, then the log after it. A reader needs no
+// Clients see a Topic (ReadFrom, Walk): one checkpoint's data, then the log after it. A reader needs no
 // session, because it can continue at its offset in a newer checkpoint. Deleted files stay open while they are read.
 //
 // A checkpoint keeps the last five batches of each idempotent producer, without records if necessary, so a member
@@ -75,7 +75,7 @@
 // # Reading order
 //
 // dir.go, spare.go, ballast.go, recover.go, extent.go, checker.go, log.go, prealloc.go, segment.go, chunk.go, read.go; then
-// checkpoint.go, compact.go, download.go, clean.go, topic.go, seek.go; then scrub.go, covered.go and quarantine.go.
+// checkpoint.go, compact.go, download.go, clean.go, topic.go, history.go, seek.go; then scrub.go, covered.go and quarantine.go.
 //
 // Do not rely on this package: it may change with any release.
 package storage

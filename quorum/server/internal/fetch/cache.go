@@ -90,8 +90,8 @@ func (c *pieceCache) find(key pieceKey, compute func() (keyfilter.Piece, error))
 	return e.piece, e.err
 }
 
-// outlineCache lets the readers of different prefixes share the work of filtering. It holds the outline of the topic since
-// the latest snapshot changed it.
+// outlineCache lets the readers of different prefixes share the work of filtering. It holds the outline of one view of the
+// topic, until that begins with another snapshot.
 type outlineCache struct {
 	mu       sync.RWMutex
 	snapshot storage.Compacted
