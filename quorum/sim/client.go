@@ -54,6 +54,7 @@ type clientCall struct {
 	what      string
 	operation any           // the *appendOp or *readOp that the request belongs to, if any
 	offset    int64         // for a Fetch: the offset that it reads from
+	stateOnly bool          // for a Fetch: see replica.Read
 	sent      time.Duration // for an append: when this attempt was sent
 	relayed   bool          // for ListOffsets: a member that does not lead asks the leader
 	event     func(raft.RequestID) replica.Event

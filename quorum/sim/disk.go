@@ -42,6 +42,7 @@ type disk struct {
 	failSync      syncOf // the next fsync of this kind fails
 	failed        syncOf // the kind of fsync that has failed; the process must then exit
 	full          bool   // there is little or no free space
+	wasFull       bool   // at any time
 	hidesFullDisk bool   // FreeSpace reports plenty of space even while the disk is full
 
 	syncs int // successful fsyncs
@@ -94,7 +95,7 @@ func (d *disk) fill(space int64) {
 		panic(err)
 	}
 	d.mem.SetCapacity(plenty - free + max(space, 1)) // a capacity of 0 would mean no limit
-	d.full = true
+	d.full, d.wasFull = true, true
 }
 
 func (d *disk) drain() {

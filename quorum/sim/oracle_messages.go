@@ -170,6 +170,7 @@ func (o *oracle) checkResponse(m *member, x *exchange, result any) {
 			o.w.saw(notAvailable)
 		}
 		o.checkRead(m, x.payload.(clientCall).offset, r)
+		o.checkEveryChange(m, x.payload.(clientCall), r)
 	case replica.ListOffsetsResult:
 		switch {
 		case r.Error == raft.NoError:

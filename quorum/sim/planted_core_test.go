@@ -8,7 +8,7 @@ import (
 )
 
 // coreBugs are patches to the code under test.
-var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, []planted{
+var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, lagBugs, []planted{
 	{
 		name: "a member reuses the response to a request that it sent before the reader asked", within: 100, finds: []string{"Linearizable"},
 		edits: []edit{{

@@ -56,6 +56,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 		return
 	}
 	m.w.oracle.checkMember(m)
+	m.w.oracle.checkHistory(m)
 	m.w.trace.member(m, format, args...)
 	m.stepped = m.w.now
 	if took := time.Duration(syncs) * m.slowness(); took > 0 {
@@ -391,6 +392,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.step(e, "<- %d: %s, %d bytes", to, about{r.FetchResponse}, len(r.Records))
 		w.rollback.onFetchResponse(m, r.FetchResponse)
 	case replica.SnapshotResult:
+		m.mayCompact = max(m.mayCompact, r.Snapshot.Offset) // the snapshot may replace its log
 		e := replica.FetchedSnapshot{Correlation: s.Correlation, From: who, Response: r.FetchSnapshotResponse, Data: append([]byte(nil), r.Data...)}
 		if b := m.w.plant; b != nil && b.chunk != nil && len(e.Data) > 0 {
 			b.chunk(e.Data)

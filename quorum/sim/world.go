@@ -139,6 +139,9 @@ func (w *world) boot() {
 			w.in(time.Second, newUpdater(c).nextOperation)
 		}
 	}
+	if w.plan.table && len(w.clients) > 0 {
+		w.in(time.Second, newSlowTable(w.clients[0]).fetch)
+	}
 	w.in(time.Second, w.sweep)
 }
 
