@@ -32,7 +32,7 @@ type slowScans struct {
 }
 
 func newSlowScans(t *testing.T) *slowScans {
-	s := &slowScans{cluster: newCluster(t, 1, 0)}
+	s := &slowScans{cluster: newCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=20971520")} // no early snapshot replaces the batches
 	s.m = s.leader()
 	for range scanPieces {
 		raw, _ := record.NewBuilder(1, record.None).
