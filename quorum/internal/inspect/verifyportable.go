@@ -3,7 +3,7 @@ package inspect
 import "github.com/kraft-operator/kraft-operator/quorum/record"
 
 const doNotPortable = "write the keys of this batch again, or delete them (quorum dump --records shows them): " +
-	"each member's next snapshot then drops it. With topic.mode=opaque, move the readers past it"
+	"each member's next snapshot then drops it, after min.compaction.lag.ms. With topic.mode=opaque, move the readers past it"
 
 // maxNotPortable keeps these warnings from using up maxFindings, which would hide damage.
 const maxNotPortable = 20
