@@ -31,15 +31,12 @@ func (p *snapshotPlan) likeDefaults() {
 // checkHistory checks the snapshot with which a member's history begins.
 func (o *oracle) checkHistory(m *member) {
 	end := m.replica.Dir().History.Compacted().End
-	starts := !m.seen.history
-	m.seen.history = true
 	if end <= m.mayCompact {
 		return
 	}
 	m.mayCompact = end
 	damaged := m.restored || m.clone || o.w.rot.affects(m)
-	startsWithWrongClock := starts && m.wallOff != 0
-	if !o.w.plan.snapshots.hasLag() || damaged || startsWithWrongClock || m.disk.wasFull {
+	if !o.w.plan.snapshots.hasLag() || damaged || m.seen.wrongClock || m.disk.wasFull {
 		return
 	}
 	const indexError = 6000 // a member measures its log with a sparse index

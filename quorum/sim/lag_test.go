@@ -22,7 +22,7 @@ var lagBugs = []planted{
 		edits: []edit{{"storage/clean.go", "	needed := history.files()\n", "	needed := history.files()\n	if BUG && len(needed.checkpoints) > 1 && needed.logFrom > 0 {\n		needed.checkpoints = needed.checkpoints[1:]\n	}\n"}},
 	},
 	{
-		name: "the older view lowers the offset at which a table publishes", within: 300, finds: []string{"PublishesOnlyStates"},
+		name: "the older view lowers the offset at which a table publishes", within: 60, finds: []string{"PublishesOnlyStates"},
 		arrange: func(p *plan) {
 			withLag(p)
 			p.snapshots.lag = 500 * time.Millisecond

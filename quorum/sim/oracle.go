@@ -113,7 +113,7 @@ type seen struct {
 	granted       []raft.NodeID // the voters that have granted it a pre-vote in its current campaign
 	named         raft.Epoch    // the last epoch whose resigning leader named it as first successor
 	looked        bool          // the oracle has checked this process at least once
-	history       bool          // checkHistory has too
+	wrongClock    bool          // it has started with a wrong wall clock
 	checkQuorum   checkQuorum
 }
 
