@@ -28,7 +28,7 @@ import (
 const (
 	release010 = "47ad2c2"
 	release020 = "406963f"
-	release070 = "2389ef3"
+	release080 = "c830a18d"
 )
 
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
@@ -219,6 +219,6 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		writes.expectAllKept(ctx, mq)
 	},
 		Entry("from 0.2.0", release020, SpecTimeout(10*time.Minute), slow),
-		Entry("from 0.7.0", release070, SpecTimeout(10*time.Minute), slow),
+		Entry("from 0.8.0", release080, SpecTimeout(10*time.Minute), slow),
 	)
 })
