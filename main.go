@@ -53,6 +53,9 @@ func run() error {
 	if o.workers < 1 {
 		return fmt.Errorf("--max-concurrent-reconciles is %d; it must be at least 1", o.workers)
 	}
+	if o.dnsCacheTTL < 0 {
+		return fmt.Errorf("--dns-cache-ttl is %s; it must be 0 or more", o.dnsCacheTTL)
+	}
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
 	goruntime.MemProfileRate = 0 // no endpoint serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
@@ -79,6 +82,7 @@ func run() error {
 		DefaultImage: o.quorumImage,
 		PullSecrets:  o.pullSecrets(),
 		Workers:      o.workers,
+		DNSCacheTTL:  o.dnsCacheTTL,
 	}
 	if err := r.SetupWithManager(mgr); err != nil {
 		return fmt.Errorf("set up the MetadataQuorum controller: %w", err)
@@ -130,6 +134,7 @@ type options struct {
 	pullSecretNames string
 	pod             client.ObjectKey // the operator's own
 	workers         int
+	dnsCacheTTL     time.Duration
 	leaderElect     bool
 	metricsAddress  string
 	probeAddress    string
@@ -148,6 +153,8 @@ func (o *options) bind(fs *flag.FlagSet) {
 		"Enable leader election, so that only one replica of the operator is active.")
 	fs.IntVar(&o.workers, "max-concurrent-reconciles", controllers.DefaultWorkers,
 		"Number of quorums that are reconciled concurrently, and that are polled concurrently.")
+	fs.DurationVar(&o.dnsCacheTTL, "dns-cache-ttl", controllers.DefaultDNSCacheTTL,
+		"How long clients may resolve a replaced Pod's name to its old address. Drains and an update's handoff wait that long; 0 turns the waits off.")
 	fs.StringVar(&o.metricsAddress, "metrics-bind-address", ":8080",
 		"Address of the metrics endpoint; 0 turns it off.")
 	fs.StringVar(&o.probeAddress, "health-probe-bind-address", ":8081",

@@ -54,6 +54,7 @@ func TestValuesReachTheOperator(t *testing.T) {
 		{"imagePullSecrets[0].name=a", "imagePullSecrets:\n      - name: a\n      - name: b"},
 		{"imagePullSecrets[1].name=b", "- --image-pull-secrets=a,b"}, // for the members
 		{"replicas=2", "replicas: 2"},
+		{"dnsCacheTTL=0", "- --dns-cache-ttl=0\n"},
 		{"logLevel=DEBUG", "- --log-level=DEBUG"},
 		{"watchNamespaces={a,b}", "- --watch-namespaces=a,b"},
 		{"nodeSelector.disk=fast", "nodeSelector:\n        disk: fast"},
@@ -123,6 +124,7 @@ func TestMistakesInValuesAreNamed(t *testing.T) {
 		"image.tag=v1":                           "make push",
 		"image.repository=r,replicaCount=2":      "'replicaCount' not allowed",
 		"image.repository=r,image.tag=1":         "'/image/tag': got number, want string",
+		"image.repository=r,dnsCacheTTL=30":      "/dnsCacheTTL",
 		"image.repository=r,logLevel=loud":       "/logLevel",
 		"image.repository=r,image.digest=latest": "/image/digest",
 	} {

@@ -130,6 +130,10 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.create(ctx, mq, s.rendered(a.Kind, a.Name))
 	case plan.ApplyShared:
 		return r.apply(ctx, s.rendered(a.Kind, a.Name), a.UID)
+	case plan.CloseBudget:
+		return r.closeBudget(ctx, mq, a)
+	case plan.OpenBudget:
+		return r.openBudget(ctx, mq, a)
 	case plan.ApplyExternal:
 		return r.applyExternal(ctx, s, a)
 	case plan.DeleteExternal:

@@ -15,7 +15,7 @@ import (
 )
 
 // Explain observes and plans like Reconcile but writes nothing. It returns what the operator would do
-// next, and why. It needs only Client, APIReader, Admin and DefaultImage.
+// next, and why. It needs only Client, APIReader, Admin, DefaultImage and DNSCacheTTL.
 func (r *MetadataQuorumReconciler) Explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (plan.Observation, plan.Step, error) {
 	s, err := r.observeFromOutside(ctx, mq)
 	if err != nil {
@@ -29,7 +29,7 @@ func (r *MetadataQuorumReconciler) Explain(ctx context.Context, mq *v1alpha1.Met
 // that failed for a reason other than the spec, such as the caller's permissions.
 func (r *MetadataQuorumReconciler) Forecast(ctx context.Context, mq *v1alpha1.MetadataQuorum) (f plan.Forecast, unchecked []string, err error) {
 	dry := &MetadataQuorumReconciler{
-		Client: client.NewDryRunClient(r.Client), APIReader: r.APIReader, Admin: r.Admin, DefaultImage: r.DefaultImage,
+		Client: client.NewDryRunClient(r.Client), APIReader: r.APIReader, Admin: r.Admin, DefaultImage: r.DefaultImage, DNSCacheTTL: r.DNSCacheTTL,
 		Recorder: &events.FakeRecorder{}, // discards events
 	}
 	if dry.usersAssigned, err = assignsUsers(r.RESTMapper()); err != nil {

@@ -55,6 +55,8 @@ type MetadataQuorumReconciler struct {
 	PullSecrets []corev1.LocalObjectReference
 	// Workers limits concurrent reconciles and concurrent polls. Zero means DefaultWorkers.
 	Workers int
+	// DNSCacheTTL is how long clients may resolve a replaced Pod's name to its old address. With zero, nothing waits for that.
+	DNSCacheTTL time.Duration
 	// Render renders a new revision. Nil means resources.Render.
 	Render func(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*resources.Stored, error)
 	// Now is the clock. Nil means time.Now.
@@ -124,7 +126,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		r.poller.Schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil
 	} else if err != nil {
-		return retry(fmt.Errorf("observe: %w", err))
+		return r.retryObservation(ctx, mq, err)
 	}
 	step := plan.Next(s.obs)
 	switch {
@@ -148,11 +150,15 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 	kube.Slim(mq)
 	if problem := SpecError(mq); problem != nil {
 		r.poller.Forget(key)
-		return retry(r.reportInvalidSpec(ctx, mq, problem))
+		deadline, openErr := r.openExpiredBudgets(ctx, mq)
+		if err := errors.Join(openErr, r.reportInvalidSpec(ctx, mq, problem)); err != nil {
+			return retry(err)
+		}
+		return ctrl.Result{RequeueAfter: deadline}, nil
 	}
 	s, err := r.observe(ctx, mq, false)
 	if err != nil {
-		return retry(fmt.Errorf("observe: %w", err))
+		return r.retryObservation(ctx, mq, err)
 	}
 	step := plan.Next(s.obs)
 	if len(step.Actions) > 0 {
@@ -161,6 +167,12 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 		r.quorums.update(mq, func(q *quorumState) { q.acted = time.Time{} })
 	}
 	return r.conclude(ctx, s, step, r.act(ctx, s, step))
+}
+
+// retryObservation ends a reconcile whose reads have failed. That can last, and must not block drains.
+func (r *MetadataQuorumReconciler) retryObservation(ctx context.Context, mq *v1alpha1.MetadataQuorum, err error) (ctrl.Result, error) {
+	_, openErr := r.openExpiredBudgets(ctx, mq)
+	return retry(errors.Join(fmt.Errorf("observe: %w", err), openErr))
 }
 
 // conclude reports the result of a reconcile, and schedules the next one.

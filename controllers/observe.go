@@ -10,6 +10,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -137,6 +138,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	}
 	s.obs.Now = r.now() // needed early to decide whether a restart is due
 	s.obs.Want = wantOf(mq, r.DefaultImage)
+	s.obs.Want.DNSCacheTTL = r.DNSCacheTTL
 	s.obs.Memory = memoryOf(mq)
 	// The order matters: each function needs results of earlier ones.
 	for _, read := range []func(context.Context, *scope) error{
@@ -578,8 +580,15 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) 
 // no label.
 func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, want resources.Object) (fact plan.Shared, foreign metav1.Object, err error) {
 	live := want.DeepCopyObject().(resources.Object)
-	if err = r.Get(ctx, client.ObjectKeyFromObject(want), live); apierrors.IsNotFound(err) {
+	err = r.Get(ctx, client.ObjectKeyFromObject(want), live)
+	if err == nil && !s.cached && budgetNeedsRereading(live, want) {
+		live = budgetOf(s.mq, want.GetName())
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
+	} else if apierrors.IsNotFound(err) {
+		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
+	}
+	if pdb, ok := live.(*policyv1.PodDisruptionBudget); ok && err == nil && ownership(s.mq, pdb) == ours {
+		s.observeBudget(pdb, want.(*policyv1.PodDisruptionBudget))
 	}
 	fact = plan.Shared{Kind: resources.SharedKind(want), Name: want.GetName(), UID: live.GetUID()}
 	switch {

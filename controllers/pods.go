@@ -30,6 +30,8 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 	}
 	p.ErrorCode, p.ErrorText = exitError(terminationMessage(pod))
 	_, p.Leaving = pod.Labels[v1alpha1.LabelLeaving]
+	_, p.Replacement = pod.Annotations[v1alpha1.AnnotationReplacement]
+	p.AddressSince = addressSince(pod)
 	for _, host := range pod.Status.HostIPs {
 		p.NodeIPs = append(p.NodeIPs, host.IP)
 	}
@@ -125,6 +127,22 @@ func podCondition(pod *corev1.Pod, t corev1.PodConditionType) *corev1.PodConditi
 		}
 	}
 	return nil
+}
+
+// addressSince returns when the kubelet published the Pod's address, or zero if it has none. Kubernetes does not record that.
+// The address exists with the sandbox, but the status may show it only after the image pull, when the container first starts.
+func addressSince(pod *corev1.Pod) time.Time {
+	if pod.Status.PodIP == "" {
+		return time.Time{}
+	}
+	times := []time.Time{pod.CreationTimestamp.Time}
+	if c := podCondition(pod, corev1.PodReadyToStartContainers); c != nil && c.Status == corev1.ConditionTrue {
+		times = append(times, c.LastTransitionTime.Time)
+	}
+	if c := containerStatus(pod); c != nil && c.RestartCount == 0 && c.State.Running != nil {
+		times = append(times, c.State.Running.StartedAt.Time)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
 }
 
 // readySince returns when the Pod became Ready, or zero if it is not Ready.

@@ -128,6 +128,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Binding = bindingStatus(s)
 	next.External = s.outside.status
 	next.Observers = observersStatus(o)
+	next.Drain = drainStatus(o)
 	next.ParkedClaims = parkedClaims(o)
 	next.Summary = summaryOf(o, members, next.Quorum)
 	failing := step.Failed || actErr != nil

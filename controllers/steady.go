@@ -1,6 +1,8 @@
 package controllers
 
 import (
+	"slices"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
@@ -12,5 +14,6 @@ func (s *scope) steady(step plan.Step) bool {
 	backedUp := s.mq.Spec.Backup == nil || s.backup.ip != ""
 	// A first deployment is up to date before its members have settled, which SafeToRestart still waits for.
 	idle := step.Reason == v1alpha1.ReasonUpToDate && plan.RolloutComplete(s.obs)
-	return idle && s.mq.Spec.External == nil && secured && backedUp
+	drainsWait := slices.ContainsFunc(s.obs.Budgets, plan.PoolBudget.Closed)
+	return idle && !drainsWait && s.mq.Spec.External == nil && secured && backedUp
 }

@@ -117,7 +117,7 @@ const (
 	// ReasonMemberNotCaughtUp: a restarted member has not caught up with the leader.
 	ReasonMemberNotCaughtUp = "MemberNotCaughtUp"
 	// ReasonSettling: a restarted member has been ready and caught up for less than
-	// rollout.minReadySeconds.
+	// rollout.minReadySeconds, or DNS caches may still hold the old address of the next leader.
 	ReasonSettling = "Settling"
 	// ReasonLeaderTrial: an updated voter has led for less than rollout.leaderTrial, so the last voter on the
 	// old revision keeps running.
@@ -344,6 +344,12 @@ const (
 	// AnnotationCustomMetadata lists the labels and annotations that the operator copied from the spec to
 	// an object, so that it can remove them later.
 	AnnotationCustomMetadata = "kraft-operator.io/custom-metadata"
+	// AnnotationReplacement marks a Pod whose member has had another Pod, and so another address. Drains wait for it.
+	AnnotationReplacement = "kraft-operator.io/replacement"
+	// AnnotationClosedUntil on a PDB is the end of that wait, in RFC 3339.
+	AnnotationClosedUntil = "kraft-operator.io/closed-until"
+	// AnnotationMinAvailable on a PDB is the minAvailable that the operator restores then.
+	AnnotationMinAvailable = "kraft-operator.io/min-available"
 	// AnnotationClaimUID on a format Pod is the UID of the PVC when the Pod was created.
 	AnnotationClaimUID = "kraft-operator.io/claim-uid"
 )

@@ -65,6 +65,9 @@ type MetadataQuorumStatus struct {
 	// Rollout describes the current or most recent rolling update.
 	// +optional
 	Rollout *RolloutStatus `json:"rollout,omitempty"`
+	// Drain says how long evictions wait for DNS caches. It is absent if the operator runs with --dns-cache-ttl=0.
+	// +optional
+	Drain *DrainStatus `json:"drain,omitempty"`
 	// Security is the state of TLS. It is absent if the quorum has only ever been in mode Plain.
 	// +optional
 	Security *SecurityStatus `json:"security,omitempty"`
@@ -291,6 +294,18 @@ type ObserversStatus struct {
 	Ready int32 `json:"ready"`
 	// Selector is the label selector of the observer Pods.
 	Selector string `json:"selector"`
+}
+
+// DrainStatus describes the wait after a member's Pod was replaced, during which the PDB of its pool allows no eviction.
+type DrainStatus struct {
+	// DNSCacheTTL is the operator's --dns-cache-ttl: how long the wait lasts once the new Pod has its address.
+	DNSCacheTTL metav1.Duration `json:"dnsCacheTTL"`
+	// VotersWaitUntil is the end of the wait for voters, if there is one.
+	// +optional
+	VotersWaitUntil *metav1.Time `json:"votersWaitUntil,omitempty"`
+	// ObserversWaitUntil is the end of the wait for observers, if there is one.
+	// +optional
+	ObserversWaitUntil *metav1.Time `json:"observersWaitUntil,omitempty"`
 }
 
 // MemberRole says whether a member is in the voter set.

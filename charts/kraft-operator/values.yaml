@@ -19,6 +19,10 @@ watchNamespaces: []
 
 logLevel: "" # DEBUG, INFO (the default), WARN or ERROR
 
+# How long clients may resolve a replaced Pod's name to its old address. Drains and an update's handoff wait that long.
+# 0s turns the waits off.
+dnsCacheTTL: 30s
+
 resources:
   requests:
     cpu: 100m

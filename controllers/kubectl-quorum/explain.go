@@ -90,6 +90,7 @@ func (c *cluster) reconciler(mq *v1alpha1.MetadataQuorum) *controllers.MetadataQ
 		// Use the image in the status, because the operator's default image is not stored in the cluster. A new quorum
 		// has no status, and any name will do for it.
 		DefaultImage: cmp.Or(mq.Status.Image, "kraft-operator"),
+		DNSCacheTTL:  dnsCacheTTL(mq),
 	}
 }
 

@@ -34,9 +34,10 @@ type forecast struct {
 	Stopped     []string `json:"stopped"`
 	Leader      string   `json:"leader,omitempty"` // the current leader's Pod
 	LeaderMoves bool     `json:"leaderMoves"`
-	Trial       string   `json:"trial,omitempty"`   // the duration of the leader trial, if there is one
-	Revert      bool     `json:"revert,omitempty"`  // the spec returns to the stable or the previous revision
-	WayBack     string   `json:"wayBack,omitempty"` // the revision that becomes the previous one
+	Trial       string   `json:"trial,omitempty"`     // the duration of the leader trial, if there is one
+	Revert      bool     `json:"revert,omitempty"`    // the spec returns to the stable or the previous revision
+	WayBack     string   `json:"wayBack,omitempty"`   // the revision that becomes the previous one
+	DrainWait   string   `json:"drainWait,omitempty"` // how long drains wait after a restart
 	Voters      replicas `json:"voters"`
 	Observers   replicas `json:"observers"`
 	PVCs        []string `json:"pvcs"`
@@ -158,6 +159,9 @@ func forecastOf(mq *v1alpha1.MetadataQuorum, p plan.Forecast) *forecast {
 	if p.Trial > 0 {
 		f.Trial = p.Trial.String()
 	}
+	if p.DrainWait > 0 {
+		f.DrainWait = p.DrainWait.String()
+	}
 	if p.Leader >= 0 {
 		f.Leader = plan.PodName(mq.Name, p.Leader)
 	}
@@ -203,6 +207,9 @@ func (f *forecast) show(w io.Writer) error {
 	row("Deleted Pods:", strings.Join(f.Stopped, ", "))
 	row("Leader:", f.leadership())
 	row("Trial:", f.trial())
+	if f.DrainWait != "" {
+		row("Drains:", "wait for "+f.DrainWait+" after each restart, until clients can reach the new Pod")
+	}
 	if f.WayBack != "" {
 		row("Revision:", f.WayBack+" becomes the previous revision")
 	}

@@ -59,6 +59,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod, 
 		fmt.Fprintln(w)
 	}
 	showRevisions(w, s, revisions)
+	showDrainWaits(w, s.Drain, time.Now())
 	showBackup(w, s, time.Now())
 	if len(s.Members) > 0 {
 		fmt.Fprintln(w)

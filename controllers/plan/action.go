@@ -70,6 +70,19 @@ type (
 		Name string
 		UID  types.UID
 	}
+	// CloseBudget makes a PDB allow no eviction, or moves the deadline of a closed one.
+	CloseBudget struct {
+		Pool  string
+		Name  string
+		UID   types.UID
+		Until time.Time
+	}
+	// OpenBudget restores the minAvailable that is stored on a closed PDB.
+	OpenBudget struct {
+		Pool string
+		Name string
+		UID  types.UID
+	}
 	// Adopt restores an orphan's owner reference and labels.
 	Adopt Orphan
 	// WriteSecrets makes the writes that package access has planned, or fails with the reason why the
@@ -219,6 +232,7 @@ type (
 		Claim       string
 		Revision    string
 		RestartedAt time.Time // annotated on the Pod unless it is zero
+		Replacement bool      // drains wait until clients can resolve its address; annotated on the Pod
 	}
 	// CheckPod creates the member's next Pod as a dry run, before the first member is restarted for a
 	// new revision. A rejection stalls the rollout with reason InvalidTemplate.

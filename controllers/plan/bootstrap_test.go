@@ -113,8 +113,8 @@ func TestBootstrap(t *testing.T) {
 		"success is recorded before the member's Pod is created": {
 			o: bare(unformatted(0), formatPod(func(p *FormatPod) { p.Phase = "Succeeded" }, 0)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{
-				CreateMemberPod{1, "c1", newRevision, time.Time{}},
-				CreateMemberPod{2, "c2", newRevision, time.Time{}},
+				CreateMemberPod{NodeID: 1, Claim: "c1", Revision: newRevision},
+				CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision},
 				RecordFormatted{"c0", "u-c0"},
 				DeleteFormatPod{"orders-0-format", "u-format"},
 			},

@@ -15,12 +15,13 @@
 // Once the identity record exists, every step maintains the shared objects, revisions, owner
 // references, PVC sizes and the number of observers, and creates missing Pods. It also replaces pending
 // PVCs of a corrected spec (discard.go), and records the stable image on the PVCs (image.go).
+// It closes a PDB while clients cannot reach a replaced Pod (drain.go).
 // These actions do not depend on the rules, and never stop a running voter.
 //
 // # Rules
 //
-// Nothing is done for a resource that is being deleted, a paused one only gets storage.whenDeleted: Retain (retain.go),
-// and a hibernated one has its own rules (hibernate.go).
+// Nothing is done for a resource that is being deleted, a paused one only gets storage.whenDeleted: Retain (retain.go)
+// and the opening of its PDBs, and a hibernated one has its own rules (hibernate.go).
 // Otherwise the first rule that applies decides, so the order is the policy:
 //
 //	identityConflict        PVCs, identity record and spec disagree: change nothing
@@ -75,7 +76,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, members.go, ages.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, gates.go, handoff.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
+// rollout.go, gates.go, handoff.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

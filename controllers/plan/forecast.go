@@ -29,6 +29,8 @@ type Forecast struct {
 	Leader      int32
 	// Trial is how long an updated voter leads before the last old one restarts, or 0 if there is no trial.
 	Trial time.Duration
+	// DrainWait is how long drains wait after a restarted member has got its new address, or 0 if they do not.
+	DrainWait time.Duration
 	// Revert is true if the spec returns to the stable or the previous revision.
 	Revert bool
 	// WayBack is the revision to which a later revert could return, if the spec updates the voters. Otherwise it is "".
@@ -155,6 +157,9 @@ func (f *Forecast) record(a Action, c *simulation) {
 		}
 	case CreateMemberPod:
 		f.start(a.NodeID, c.lastClaim[a.NodeID] == a.Claim)
+		if a.Replacement {
+			f.DrainWait = c.o.Want.DNSCacheTTL
+		}
 	case HandOff:
 		f.LeaderMoves = f.LeaderMoves || a.Leader == f.Leader
 	case CreateClaim, ResizeClaim, ModifyClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, OwnClaim:

@@ -39,6 +39,7 @@ func newSimulation(o Observation) *simulation {
 	c.o.Claims, c.o.Pods, c.o.FormatPods = slices.Clone(o.Claims), slices.Clone(o.Pods), slices.Clone(o.FormatPods)
 	c.o.Shared, c.o.Revisions, c.o.Orphans = slices.Clone(o.Shared), slices.Clone(o.Revisions), slices.Clone(o.Orphans)
 	c.o.External.Objects, c.o.External.Surplus = slices.Clone(o.External.Objects), slices.Clone(o.External.Surplus)
+	c.o.Budgets = slices.Clone(o.Budgets)
 	c.o.Memory.PodRevisions = map[string]string{}
 	maps.Copy(c.o.Memory.PodRevisions, o.Memory.PodRevisions)
 	if o.Identity != nil {
@@ -184,6 +185,10 @@ func (c *simulation) applyToObjects(a Action) bool {
 		makeCurrent(o.Shared, a.Kind, a.Name)
 	case ApplyShared:
 		makeCurrent(o.Shared, a.Kind, a.Name)
+	case CloseBudget:
+		c.budget(a.Pool).ClosedUntil = a.Until
+	case OpenBudget:
+		c.budget(a.Pool).ClosedUntil = time.Time{}
 	case ApplyExternal:
 		makeCurrent(o.External.Objects, a.Kind, a.Name)
 	case DeleteExternal:
@@ -223,11 +228,15 @@ func (c *simulation) pod(uid types.UID) *Pod {
 	return &c.o.Pods[slices.IndexFunc(c.o.Pods, func(p Pod) bool { return p.UID == uid })]
 }
 
+func (c *simulation) budget(pool string) *PoolBudget {
+	return &c.o.Budgets[slices.IndexFunc(c.o.Budgets, func(b PoolBudget) bool { return b.Pool == pool })]
+}
+
 func (c *simulation) createPod(a CreateMemberPod) {
 	o := &c.o
 	p := Pod{
 		Name: PodName(o.Want.Name, a.NodeID), UID: c.uid(), NodeID: a.NodeID, Claim: a.Claim, Revision: a.Revision, RestartedAt: a.RestartedAt,
-		Created: o.Now, Phase: corev1.PodPending, Grace: time.Minute, Addresses: o.External.Addresses,
+		Created: o.Now, Phase: corev1.PodPending, Grace: time.Minute, Addresses: o.External.Addresses, Replacement: a.Replacement,
 	}
 	claim := o.claim(a.Claim)
 	node := claim.PinnedTo
@@ -315,6 +324,7 @@ func (c *simulation) runPods() {
 		case !p.Running && o.Now.Sub(p.Created) >= podDelay:
 			p.Phase, p.Running, p.Ready, p.Started = corev1.PodRunning, true, false, o.Now
 			p.Node = cmp.Or(p.Node, string(p.UID))
+			p.AddressSince = cmp.Or(p.AddressSince, o.Now)
 		case p.Running && !p.Ready && !c.separated:
 			p.Ready, p.ReadySince = true, o.Now
 		}

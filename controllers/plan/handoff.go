@@ -12,6 +12,25 @@ import (
 
 // This file chooses the leader's successor, and requests the handoff.
 
+// handOffInUpdate is like handOff, but waits until clients can reach a successor. A revert does not wait, because its
+// leader may be rejecting every write.
+func handOffInUpdate(o Observation, m member, fits func(member) bool) (Step, bool) {
+	heirs := successors(o, m, fits)
+	if len(heirs) == 0 || o.update().reverts() {
+		return handOff(o, m, fits)
+	}
+	reachableAt := func(p Progress) time.Time { return o.reachableAt(o.pod(p.NodeID)) }
+	first := slices.MinFunc(heirs, func(a, b Progress) int { return reachableAt(a).Compare(reachableAt(b)) })
+	if at := reachableAt(first); at.After(o.Now) {
+		return refused(Finding{
+			Reason: v1alpha1.ReasonSettling, Again: at.Sub(o.Now),
+			Message: fmt.Sprintf("DNS caches may hold the old address of member %s for %s (the operator's --dns-cache-ttl); leader %s hands off at %s",
+				o.podName(first.NodeID), o.Want.DNSCacheTTL, o.podName(m.id), clock(at)),
+		})
+	}
+	return handOff(o, m, func(heir member) bool { return fits(heir) && !o.reachableAt(heir.pod).After(o.Now) })
+}
+
 // handOff moves leadership from m to a caught-up voter for which fits returns true.
 func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
@@ -46,7 +65,7 @@ func handOffTo(o Observation, heirs []Progress) HandOff {
 }
 
 // dnsCacheTTL is how long a member's DNS name may still resolve to its old address. NodeLocal DNSCache
-// and many cluster resolvers cache responses for 30 seconds.
+// and many cluster resolvers cache responses for 30 seconds. Unlike Want.DNSCacheTTL, it cannot be turned off.
 const dnsCacheTTL = 30 * time.Second
 
 // resolvable reports whether the member's DNS name resolves to its current address everywhere. Leaders

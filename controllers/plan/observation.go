@@ -35,7 +35,8 @@ type Observation struct {
 	// it has looked, and found that the QuorumRecovery CRD is installed.
 	Request     *Request
 	Recoverable bool
-	Shared      []Shared // every shared object that should exist, by kind, then name
+	Shared      []Shared     // every shared object that should exist, by kind, then name
+	Budgets     []PoolBudget // the PDBs among them that exist, by name
 	External    External
 	Security    Security
 	Backup      Backup
@@ -92,6 +93,7 @@ type Want struct {
 	MemberTimeout   time.Duration // rollout.memberTimeout
 	HandoffMaxPause time.Duration // rollout.handoff.maxPause
 	HandoffCatchUp  time.Duration // rollout.handoff.catchUpTimeout
+	DNSCacheTTL     time.Duration // the operator's --dns-cache-ttl
 
 	DeleteWithQuorum bool // storage.whenDeleted is Delete, so PVCs get an owner reference
 	DeleteWhenScaled bool // storage.whenScaled is Delete, so parked PVCs are deleted after their Pods
@@ -276,6 +278,9 @@ type Pod struct {
 	Grace time.Duration
 	Node  string
 	IP    string
+	// AddressSince is when the kubelet published that address, by the node's clock. It is zero if there is none.
+	AddressSince time.Time
+	Replacement  bool // from its annotation: see CreateMemberPod
 	// Problem is the reason that the kubelet or the scheduler gives for the Pod not running, such as
 	// ImagePullBackOff, CrashLoopBackOff or Unschedulable. It is "" if there is none.
 	Problem string

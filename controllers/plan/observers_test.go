@@ -60,7 +60,7 @@ func TestObservers(t *testing.T) {
 			reason: v1alpha1.ReasonMemberNotReady, stalled: true, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedReplaced}, claim(1002), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer whose PVC exists is not created twice": {
-			o: quiet(noPod(1001)), reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+			o: quiet(noPod(1001)), reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}},
 		},
 		"scaling continues while a rollout waits": {
 			o: quiet(scale(3), upgrade(1000), lagging(time.Minute, 0, 2)), reason: v1alpha1.ReasonQuorumAtStake, actions: []Action{claim(1002)},

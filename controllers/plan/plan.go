@@ -90,7 +90,8 @@ func Next(o Observation) Step {
 	}
 	standing := standing(o)
 	planned := firstRule(o, standing)
-	actions := slices.Concat(writeSecrets(o, planned), Retain(o), standing, keepParkedPods(standing, planned.Actions), backupActions(o), recordImage(o))
+	actions := slices.Concat(writeSecrets(o, planned), Retain(o), withDrainWaits(o, standing), keepParkedPods(standing, planned.Actions),
+		backupActions(o), recordImage(o))
 	actions = withoutConflicts(o, actions)
 	found := findings{
 		rule:         planned.finding(),
@@ -102,6 +103,7 @@ func Next(o Observation) Step {
 	}
 	step := found.first().step(oneDisruption(actions)...)
 	step.Failed = planned.Failed
+	step.RequeueAfter = beforeDeadlines(o, step.RequeueAfter)
 	return step
 }
 
@@ -112,6 +114,8 @@ func paused(o Observation) Step {
 		s.Message = "spec.paused is set, but storage.whenDeleted is Retain: the operator removes the owner references of the PVCs and Secrets"
 		s.RequeueAfter = pollBusy // Secrets are not watched
 	}
+	s.Actions = withDrainWaits(o, s.Actions)
+	s.RequeueAfter = beforeDeadlines(o, s.RequeueAfter)
 	return s
 }
 
@@ -308,7 +312,7 @@ func missingPods(o Observation) []Action {
 	}
 	for _, m := range append(first, last...) {
 		if revision := revisionForNewPod(o, m, len(acts) > 0); revision != "" {
-			acts = append(acts, CreateMemberPod{NodeID: m.id, Claim: m.claim.Name, Revision: revision, RestartedAt: o.restartDue()})
+			acts = append(acts, CreateMemberPod{NodeID: m.id, Claim: m.claim.Name, Revision: revision, RestartedAt: o.restartDue(), Replacement: o.replacesPod(m)})
 		}
 	}
 	return acts

@@ -124,7 +124,7 @@ func TestRecovery(t *testing.T) {
 			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodSucceeded)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", &done}},
 		},
 		"then the member starts again": {
-			o: mostLost(marked(true), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+			o: mostLost(marked(true), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
 		},
 		"the mark stays until the request says that it is complete": {
 			o: mostLost(requested(accepted), marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }), reason: v1alpha1.ReasonRecovering,

@@ -135,7 +135,7 @@ func TestLostDisks(t *testing.T) {
 		},
 		"of surplus voters, the one whose PVC is being deleted leaves, not one whose Pod is recreated": {
 			o: build(5, 0, deletingClaim(2), noPod(4), notFollowing(4), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonQuorumAtStake,
-			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, CreateMemberPod{4, "c4", newRevision, time.Time{}}},
+			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, CreateMemberPod{NodeID: 4, Claim: "c4", Revision: newRevision}},
 		},
 		"nor does a disk that stays, unless enough of the others do": {
 			o:      build(5, 0, deletingClaim(2), fresh(0), notFollowing(0), crashed("LOG_CORRUPT", 4), lagging(time.Hour, 4), want(func(w *Want) { w.Voters = 3 })),

@@ -62,7 +62,11 @@ func (e attempt) blocks(o Observation, a Action) bool {
 	pod, createsPod := a.(CreateMemberPod)
 	_, marked := e.action.(RecordFormatted)
 	_, deletesFormatPod := a.(DeleteFormatPod)
+	eviction, evicts := a.(EvictPod)
 	switch {
+	case evicts && pacedPool(e.action) == v1alpha1.Pool(eviction.NodeID):
+		// The API server refuses evictions until the disruption controller has seen a PDB's change.
+		return e.result == Succeeded
 	case marked && deletesFormatPod:
 		// Until the PVC is marked, only the Pod shows that a format or a restore has finished.
 		return e.result != Succeeded

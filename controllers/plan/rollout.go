@@ -30,7 +30,7 @@ func rolloutOrVoterChange(o Observation) (Step, bool) {
 //	evict 1000     the canary: a bad revision fails on a member without a vote
 //	evict 2        followers, highest ID first
 //	evict 0
-//	hand off 1→2   once, to an updated voter
+//	hand off 1→2   once, to an updated voter that clients can reach
 //	wait           while voter 2 leads for rollout.leaderTrial (trial.go)
 //	evict 1        now a follower
 //	evict 1001     the remaining observers
@@ -259,14 +259,15 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 		return remove(o, m, v1alpha1.ReasonSingleVoterRestart,
 			fmt.Sprintf("replacing voter %s, the only one: appends wait until it is back", o.podName(m.id)), false)
 	}
-	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
+	return handOffInUpdate(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }
 
 // remove deletes a member's Pod so that it is recreated. If evict is true it uses the Eviction API, so
-// that a concurrent node drain cannot take a second member.
+// that a concurrent node drain cannot take a second member. That is neither possible nor needed while the PDB allows no eviction.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
 	acts := dryRunNewRevision(o, m)
-	if evict && (m.observer || !budgetAllowsNoEviction(o)) {
+	drainsBlocked := budgetStaysClosed(o, m) || (!m.observer && budgetAllowsNoEviction(o))
+	if evict && !drainsBlocked {
 		return do(reason, message, append(acts, EvictPod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)
 	}
 	return do(reason, message, append(acts, DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)

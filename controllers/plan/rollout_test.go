@@ -30,7 +30,7 @@ func TestRollout(t *testing.T) {
 		},
 		"it waits while the last one has no Pod, and creates that Pod": {
 			o: quiet(upgrade(1000), noPod(2)), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
 		},
 		"it waits while the last one is not ready": {
 			o: quiet(upgrade(1000, 2), fresh(2), unready(2)), reason: v1alpha1.ReasonMemberNotReady,
@@ -129,7 +129,7 @@ func TestRollout(t *testing.T) {
 		},
 		"five voters keep one to spare": {
 			o:      build(5, 0, upgrade(), lagging(time.Minute, 4), func(o *Observation) { o.Pods[4].Revision = newRevision }, noPod(4)),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{4, "c4", newRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 4, Claim: "c4", Revision: newRevision}},
 		},
 		"a PVC that is being deleted keeps its Pod; the others continue, and not by eviction, which the PDB refuses": {
 			o: quiet(upgrade(1000), deletingClaim(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
@@ -187,7 +187,7 @@ func TestRollout(t *testing.T) {
 		},
 		"the new Pod is annotated with the restart": {
 			o: quiet(restarted, noPod(1000), created(restart, 0, 1, 2, 1001)), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1000, "c1000", newRevision, restart}},
+			actions: []Action{CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: newRevision, RestartedAt: restart}},
 		},
 		"a revision that isn't stored yet is stored first": {
 			o: quiet(upgrade(), func(o *Observation) { o.Revision = Revision{Name: newRevision} }), reason: v1alpha1.ReasonApplying,
@@ -273,13 +273,13 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), noPod(0), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", oldRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: oldRevision}},
 		},
 		"once a voter runs the spec, a crashing observer does not send the next voter back to the old one": {
 			o: quiet(upgrade(1000, 2), crashed("", 1000), noPod(0), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}},
 		},
 		"before that, no voter is restarted while one of two updated observers crashes: it would come back outdated": {
 			o: quiet(upgrade(1000, 1001), crashed("", 1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
@@ -292,7 +292,7 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}, CreateMemberPod{1000, "c1000", oldRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}, CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision}},
 		},
 		"a container that has just exited is left to the kubelet": {
 			o: quiet(upgrade(1000), pods(func(p *Pod) { p.Running, p.Ready = false, false }, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
@@ -305,7 +305,7 @@ func TestBrokenMembers(t *testing.T) {
 		},
 		"missing Pods are created together, without a quorum": {
 			o: quiet(noPod(0, 1, 2), noView), reason: v1alpha1.ReasonNoLeader,
-			actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}, CreateMemberPod{1, "c1", newRevision, time.Time{}}, CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}, CreateMemberPod{NodeID: 1, Claim: "c1", Revision: newRevision}, CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
 		},
 		"members that are not ready are left alone": {
 			o: quiet(unready(0, 1, 2), noLeader), reason: v1alpha1.ReasonNoLeader,
@@ -318,7 +318,7 @@ func TestBrokenMembers(t *testing.T) {
 				o.Revision = Revision{Name: newRevision, Invalid: "bad"}
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonInvalidTemplate, stalled: true, actions: []Action{CreateMemberPod{2, "c2", oldRevision, time.Time{}}},
+			reason: v1alpha1.ReasonInvalidTemplate, stalled: true, actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: oldRevision}},
 		},
 		"a broken Pod is left if its PVC would go with it": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0), deletingClaim(0)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,

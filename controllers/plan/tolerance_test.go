@@ -220,7 +220,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		"one that shuts down": {o: quiet(upgrade(2, 1000), terminating(1001)), reason: v1alpha1.ReasonReplacing, actions: next},
 		"one without a Pod": {
 			o: quiet(upgrade(2, 1000), noPod(1001)), reason: v1alpha1.ReasonReplacing,
-			actions: append([]Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}}, next...),
+			actions: append([]Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}}, next...),
 		},
 		"but the first has to show that a new revision runs": {
 			o: quiet(upgrade(1000), unready(1000), fresh(1000)), reason: v1alpha1.ReasonMemberNotReady,
@@ -240,7 +240,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 			o: quiet(upgrade(1000), unplaced(1000), votersAlike, noPod(2), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
 		},
 		"the next observer waits then": {
 			o: quiet(upgrade(0, 1, 2, 1000), unplaced(1000), votersAlike), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
@@ -257,36 +257,36 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		},
 		"one whose Pod a quota refuses shows nothing: another one goes first": {
 			o: quiet(upgrade(), noPod(1001), alike, refusedPod), reason: v1alpha1.ReasonReplacing,
-			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}, CheckPod{1000, "c1000", newRevision}, DeletePod{"orders-1000", "u-1000", 1000}},
+			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}, CheckPod{1000, "c1000", newRevision}, DeletePod{"orders-1000", "u-1000", 1000}},
 		},
 		"not if that Pod is tried for the first time": {
 			o: quiet(upgrade(), noPod(1001), alike), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}},
 		},
 		"nor if something else has prevented its creation": {
 			o: quiet(upgrade(), noPod(1001), alike, votersAlike, refusedPod, func(o *Observation) { o.Memory.OverQuota = nil }), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}},
 		},
 		"the one that went first takes its quota back, and tries the new revision": {
 			o: quiet(upgrade(), noPod(1000, 1001), func(o *Observation) {
 				o.Memory.WithoutPod, o.Revisions = []int32{1000}, []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
 			reason:  v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}, CreateMemberPod{1000, "c1000", oldRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}, CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision}},
 		},
 		"voters go first if a quota refuses the only observer": {
 			o: build(3, 1, upgrade(), noPod(1000), votersAlike, overQuota(1000)), reason: v1alpha1.ReasonReplacing,
-			actions: []Action{CreateMemberPod{1000, "c1000", newRevision, time.Time{}}, CheckPod{2, "c2", newRevision}, EvictPod{"orders-2", "u-2", 2}},
+			actions: []Action{CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: newRevision}, CheckPod{2, "c2", newRevision}, EvictPod{"orders-2", "u-2", 2}},
 		},
 		"nor if the new revision asks for more": {
 			o: quiet(upgrade(), noPod(1001), refusedPod), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}},
 		},
 		"a voter that is gone gets the new revision all the same": {
 			o: build(3, 1, upgrade(1000), unplaced(1000), alike, noPod(2), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
 		},
 		"in the end it is named": {
 			o: quiet(unplaced(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
@@ -296,7 +296,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 
 // A member without a vote waits for quota while a voter's quota becomes free.
 func TestFreeQuotaGoesToVoters(t *testing.T) {
-	tried := CreateMemberPod{1001, "c1001", newRevision, time.Time{}}
+	tried := CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}
 	run(t, map[string]row{
 		"it is not tried while a voter's Pod shuts down": {
 			o: quiet(noPod(1001), overQuota(1001), terminating(2)), reason: v1alpha1.ReasonMemberTerminating,
@@ -325,7 +325,7 @@ func TestFreeQuotaGoesToVoters(t *testing.T) {
 		},
 		"it is tried after the voter": {
 			o: quiet(noPod(2, 1001), overQuota(2, 1001)), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}, tried},
+			actions: []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}, tried},
 		},
 		"it does not block a corrected spec when all voters crash": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), noView, noPod(1001), overQuota(1001)), reason: v1alpha1.ReasonReplacingBroken,
@@ -333,7 +333,7 @@ func TestFreeQuotaGoesToVoters(t *testing.T) {
 		},
 		"a voter that was refused waits for no other": {
 			o: quiet(noPod(1), overQuota(1), terminating(2)), reason: v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{1, "c1", newRevision, time.Time{}}},
+			actions: []Action{CreateMemberPod{NodeID: 1, Claim: "c1", Revision: newRevision}},
 		},
 	})
 }

@@ -51,6 +51,14 @@ func (a ApplyShared) traits(string) (impact, string) {
 	return routine, fmt.Sprintf("update %s %s", a.Kind, a.Name)
 }
 
+func (a CloseBudget) traits(string) (impact, string) {
+	return optional, fmt.Sprintf("close %s %s until clients can reach the new Pod", KindBudget, a.Name)
+}
+
+func (a OpenBudget) traits(string) (impact, string) {
+	return optional, fmt.Sprintf("open %s %s", KindBudget, a.Name)
+}
+
 func (a Adopt) traits(string) (impact, string) {
 	return routine, fmt.Sprintf("adopt %s %s", a.Kind, a.Name)
 }

@@ -22,6 +22,9 @@ func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *
 	if !a.RestartedAt.IsZero() {
 		pod.Annotations[v1alpha1.AnnotationRestartedAt] = a.RestartedAt.UTC().Format(time.RFC3339)
 	}
+	if a.Replacement {
+		pod.Annotations[v1alpha1.AnnotationReplacement] = "true"
+	}
 	// Make kubectl pick the member's container even if a webhook injects a sidecar before it.
 	pod.Annotations = with(map[string]string{"kubectl.kubernetes.io/default-container": ContainerName}, pod.Annotations)
 	delayShutdown(&pod.Spec)

@@ -94,11 +94,11 @@ func budget(mq *v1alpha1.MetadataQuorum, pool string, ready int) *policyv1.PodDi
 	}
 }
 
-// Looser reports whether the desired object is a PDB that allows more evictions than the live one.
+// Looser reports whether the desired object is a PDB that allows more evictions than the live one, once both are open.
 func Looser(want, live Object) bool {
 	w, ok := want.(*policyv1.PodDisruptionBudget)
 	l, also := live.(*policyv1.PodDisruptionBudget)
-	return ok && also && l.Spec.MinAvailable != nil && w.Spec.MinAvailable.IntVal < l.Spec.MinAvailable.IntVal
+	return ok && also && l.Spec.MinAvailable != nil && ordinaryMinAvailable(w) < ordinaryMinAvailable(l)
 }
 
 // PrepareForApply edits a live Service so that the desired Service can be applied to it. Server-side

@@ -47,6 +47,9 @@ spec:
         args:
         - --leader-elect
         - --quorum-image=$(QUORUM_IMAGE)
+        {{- if ne (toString .Values.dnsCacheTTL) "30s" }}
+        - --dns-cache-ttl={{ .Values.dnsCacheTTL }}
+        {{- end }}
         {{- with .Values.logLevel }}
         - --log-level={{ . }}
         {{- end }}

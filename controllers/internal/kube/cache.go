@@ -131,7 +131,8 @@ func slimPod(pod *corev1.Pod) {
 	s.SecurityContext = nil
 	s.Volumes = only(s.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Secret != nil })
 	pod.Status.Conditions = only(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodScheduled || c.Type == corev1.ContainersReady || c.Type == corev1.PodReady || c.Type == corev1.DisruptionTarget
+		return c.Type == corev1.PodScheduled || c.Type == corev1.ContainersReady || c.Type == corev1.PodReady || c.Type == corev1.DisruptionTarget ||
+			c.Type == corev1.PodReadyToStartContainers
 	})
 	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
 		for i, c := range statuses {

@@ -3,6 +3,8 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -46,10 +48,41 @@ func (r *Run) CreateNamespace(ctx context.Context) error {
 }
 
 func (r *Run) ApplyOperator(ctx context.Context, kustomization string) error {
+	if kustomization == r.Operator && !r.DNSCached { // earlier releases do not know the flag
+		overlay, err := os.MkdirTemp("", "operator-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(overlay)
+		if err := writeOverlayWithoutDNSWait(overlay, kustomization); err != nil {
+			return fmt.Errorf("write a kustomization for %s: %w", kustomization, err)
+		}
+		kustomization = overlay
+	}
 	if err := r.Kubectl(ctx, "apply", "--server-side", "-k", kustomization); err != nil {
 		return err
 	}
 	return r.Kubectl(ctx, "-n", OperatorNamespace, "rollout", "status", "deployment/"+operatorDeployment, "--timeout=120s")
+}
+
+// writeOverlayWithoutDNSWait writes a kustomization to dir that adds --dns-cache-ttl=0 to the operator of base.
+func writeOverlayWithoutDNSWait(dir, base string) error {
+	const overlay = `resources: [%q]
+patches:
+- target: {kind: Deployment, name: %s}
+  patch: '[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--dns-cache-ttl=0"}]'
+`
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return err
+	}
+	if base, err = filepath.Abs(base); err != nil {
+		return err
+	}
+	if base, err = filepath.Rel(dir, base); err != nil { // kustomize accepts no absolute path
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "kustomization.yaml"), fmt.Appendf(nil, overlay, base, operatorDeployment), 0o600)
 }
 
 func (r *Run) Form(ctx context.Context) (string, error) { return r.FormWith(ctx, Hurry) }

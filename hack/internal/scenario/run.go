@@ -26,6 +26,7 @@ type Options struct {
 	NewImage   string        // the target of a rolling update
 	Pause      time.Duration // of each writer after an append
 	DNS        string        // the address of the cluster's DNS; by default that of the Service kube-system/kube-dns
+	DNSCached  bool          // that DNS caches addresses; otherwise Operator is installed with --dns-cache-ttl=0
 	Simulated  DialFunc      // connects to simulated Pods; nil on real Pods
 	Out        io.Writer
 }

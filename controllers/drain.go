@@ -1,0 +1,92 @@
+package controllers
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+// This file reads, closes and opens the PDBs with which plan/drain.go paces drains.
+
+// DefaultDNSCacheTTL is how long kube-dns and NodeLocal DNSCache keep an address.
+const DefaultDNSCacheTTL = 30 * time.Second
+
+// budgetNeedsRereading reports whether an object from the cache is a PDB on whose state an action may depend. The operator deletes
+// a Pod only while the PDB is really closed, and an update must not open it.
+func budgetNeedsRereading(cached, want resources.Object) bool {
+	_, isBudget := cached.(*policyv1.PodDisruptionBudget)
+	return isBudget && !resources.Current(cached, want)
+}
+
+// observeBudget records a PDB of the quorum. If it is closed, its desired state is closed too, so that an update changes only
+// the stored minAvailable.
+func (s *scope) observeBudget(live, want *policyv1.PodDisruptionBudget) {
+	b := plan.PoolBudget{Pool: want.Labels[v1alpha1.LabelPool], Name: live.Name, UID: live.UID, ClosedUntil: resources.ClosedUntil(live)}
+	if b.Closed() {
+		resources.CloseBudget(want, b.ClosedUntil)
+	}
+	s.obs.Budgets = append(s.obs.Budgets, b)
+}
+
+func (r *MetadataQuorumReconciler) closeBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.CloseBudget) error {
+	pdb := budgetOf(mq, a.Name)
+	return r.edit(ctx, pdb, a.UID, func(client.Object) { resources.CloseBudget(pdb, a.Until) })
+}
+
+func (r *MetadataQuorumReconciler) openBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.OpenBudget) error {
+	pdb := budgetOf(mq, a.Name)
+	return r.edit(ctx, pdb, a.UID, func(client.Object) { resources.OpenBudget(pdb) })
+}
+
+// openExpiredBudgets ends the waits of a quorum that the operator cannot observe. It returns the time until the next deadline, or 0.
+func (r *MetadataQuorumReconciler) openExpiredBudgets(ctx context.Context, mq *v1alpha1.MetadataQuorum) (next time.Duration, err error) {
+	for _, pool := range []string{v1alpha1.PoolObservers, v1alpha1.PoolVoters} {
+		cached := budgetOf(mq, resources.BudgetName(mq.Name, pool))
+		if getErr := r.Get(ctx, client.ObjectKeyFromObject(cached), cached); getErr != nil {
+			err = errors.Join(err, client.IgnoreNotFound(getErr))
+			continue
+		}
+		if ownership(mq, cached) != ours || resources.ClosedUntil(cached).IsZero() {
+			continue
+		}
+		live := budgetOf(mq, cached.Name)
+		editErr := r.edit(ctx, live, cached.UID, func(client.Object) {
+			switch left := resources.ClosedUntil(live).Sub(r.now()); {
+			case left <= 0:
+				resources.OpenBudget(live)
+			case next == 0 || left < next:
+				next = left
+			}
+		})
+		err = errors.Join(err, editErr)
+	}
+	return next, err
+}
+
+func budgetOf(mq *v1alpha1.MetadataQuorum, name string) *policyv1.PodDisruptionBudget {
+	return &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
+}
+
+// drainStatus returns status.drain.
+func drainStatus(o plan.Observation) *v1alpha1.DrainStatus {
+	s := v1alpha1.DrainStatus{DNSCacheTTL: metav1.Duration{Duration: o.Want.DNSCacheTTL}}
+	for _, b := range o.Budgets {
+		if b.Pool == v1alpha1.PoolVoters {
+			s.VotersWaitUntil = timePointer(b.ClosedUntil)
+		} else {
+			s.ObserversWaitUntil = timePointer(b.ClosedUntil)
+		}
+	}
+	if s == (v1alpha1.DrainStatus{}) {
+		return nil
+	}
+	return &s
+}

@@ -1,0 +1,68 @@
+package controllers
+
+import (
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+func quorumWithPDBs() (mq *v1alpha1.MetadataQuorum, observers, voters *policyv1.PodDisruptionBudget) {
+	mq = &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "q", UID: "u-q"}}
+	shared := resources.Shared(mq, 2)
+	return mq, shared[0].(*policyv1.PodDisruptionBudget), shared[1].(*policyv1.PodDisruptionBudget)
+}
+
+func TestThePDBsOfAnUnobservedQuorumOpenAtTheirDeadlines(t *testing.T) {
+	mq, observers, voters := quorumWithPDBs()
+	resources.CloseBudget(observers, passTime.Add(7*time.Second))
+	resources.CloseBudget(voters, passTime)
+	api := fake.NewClientBuilder().WithObjects(observers, voters).Build()
+	r := &MetadataQuorumReconciler{Client: api, APIReader: api, Now: func() time.Time { return passTime }}
+	if next, err := r.openExpiredBudgets(t.Context(), mq); err != nil || next != 7*time.Second {
+		t.Errorf("the next deadline is in %s (%v), want 7s", next, err)
+	}
+	for pdb, want := range map[*policyv1.PodDisruptionBudget]int32{observers: 1000, voters: 2} {
+		if err := api.Get(t.Context(), client.ObjectKeyFromObject(pdb), pdb); err != nil || pdb.Spec.MinAvailable.IntVal != want {
+			t.Errorf("%s has minAvailable %s (%v), want %d", pdb.Name, pdb.Spec.MinAvailable, err, want)
+		}
+	}
+}
+
+func TestAPDBThatIsClosedOnlyInTheCacheCountsAsOpen(t *testing.T) {
+	mq, _, voters := quorumWithPDBs()
+	stale := voters.DeepCopy()
+	resources.CloseBudget(stale, passTime)
+	r := &MetadataQuorumReconciler{
+		Client: fake.NewClientBuilder().WithObjects(stale).Build(), APIReader: fake.NewClientBuilder().WithObjects(voters.DeepCopy()).Build(),
+	}
+	s := &scope{mq: mq}
+	if _, _, err := r.compareShared(t.Context(), s, voters); err != nil || len(s.obs.Budgets) != 1 || s.obs.Budgets[0].Closed() {
+		t.Errorf("the PDBs are %+v (%v), want one that is open", s.obs.Budgets, err)
+	}
+}
+
+func TestAContainerRestartIsNoNewAddress(t *testing.T) {
+	sandbox, start := metav1.NewTime(passTime), metav1.NewTime(passTime.Add(time.Minute))
+	for restarts, want := range []metav1.Time{start, sandbox} {
+		pod := &corev1.Pod{Status: corev1.PodStatus{
+			PodIP:      "10.0.0.1",
+			Conditions: []corev1.PodCondition{{Type: corev1.PodReadyToStartContainers, Status: corev1.ConditionTrue, LastTransitionTime: sandbox}},
+			ContainerStatuses: []corev1.ContainerStatus{{
+				Name: resources.ContainerName, RestartCount: int32(restarts), State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: start}},
+			}},
+		}}
+		kube.Slim(pod)
+		if got := addressSince(pod); !got.Equal(want.Time) {
+			t.Errorf("after %d restarts, the address dates from %s, want %s", restarts, got, want)
+		}
+	}
+}
