@@ -332,6 +332,7 @@ func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
 			if next.Summary.Voters != c.voters {
 				t.Errorf("VOTERS is %s, want %s", next.Summary.Voters, c.voters)
 			}
+			s.obs.Now = s.obs.Now.Add(electionGrace)
 			away, back := strings.Join(announced(s, before, next), "\n"), strings.Join(announced(s, next, before), "\n")
 			if !strings.HasPrefix(away, c.event) || (c.event == "") != (away == "") || (c.event != "") != strings.Contains(back, "QuorumRestored") {
 				t.Errorf("the events are %q and then %q, want %q and a matching QuorumRestored", away, back, c.event)
@@ -360,6 +361,7 @@ func TestAQuorumThatWasUnreachableFirstIsReportedLostOnce(t *testing.T) {
 		s := trouble(step.change)
 		s.mq.Status = before
 		next := statusOf(s, plan.Next(s.obs), nil)
+		s.obs.Now = s.obs.Now.Add(electionGrace)
 		got := ""
 		for r.announce(s, &before, &next); len(recorder.Events) > 0; {
 			if words := strings.Fields(<-recorder.Events); strings.HasPrefix(words[1], "Quorum") {

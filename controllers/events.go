@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -111,6 +112,15 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	}
 }
 
+// electionGrace is how long a majority may run without a leader before that counts as an outage. A poll can fall into any handoff.
+const electionGrace = 5 * time.Second
+
+// briefElection reports whether the condition QuorumAvailable is False only because leadership is moving.
+func briefElection(c *metav1.Condition, now time.Time) bool {
+	electing := c.Reason == v1alpha1.ReasonNoLeader || c.Reason == v1alpha1.ReasonLeaderNotConfirmed || c.Reason == v1alpha1.ReasonLeaderNotCommitting
+	return c.Status == metav1.ConditionFalse && electing && now.Sub(c.LastTransitionTime.Time) < electionGrace
+}
+
 // announceAvailability records events when the quorum forms, is lost and returns. The quorum still
 // counts as up while voters name a leader that the operator cannot confirm. One outage can be reported
 // first as unreachable and then as lost, because a member stops responding before its Pod's status
@@ -123,18 +133,23 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	}
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable)
 	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
+	wasUp := up(old) || r.quorums.get(mq).electing
+	electing := wasUp && briefElection(is, s.obs.Now)
 	// The condition can alternate between False and Unknown during one outage, or while a quorum wakes
 	// from hibernation. Remember that it has been False, so that QuorumLost is not reported again.
-	down := r.quorums.get(mq).down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable)
-	r.quorums.update(mq, func(q *quorumState) { q.down = down && !up(next) })
+	down := r.quorums.get(mq).down || (!wasUp && meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable))
+	r.quorums.update(mq, func(q *quorumState) {
+		q.down = (down || (is.Status == metav1.ConditionFalse && !electing)) && !up(next)
+		q.electing = electing
+	})
 	switch {
 	case !formed && is.Status == metav1.ConditionTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
 		r.announceRestore(s)
-	case !formed || is.Reason == v1alpha1.ReasonHibernated:
-	case up(next) && !up(old):
+	case !formed || electing || is.Reason == v1alpha1.ReasonHibernated:
+	case up(next) && !wasUp:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
-	case up(old) && !up(next) && is.Status == metav1.ConditionUnknown:
+	case wasUp && !up(next) && is.Status == metav1.ConditionUnknown:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
 	case is.Status == metav1.ConditionFalse && !down:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)

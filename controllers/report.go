@@ -34,6 +34,10 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 	observeMetrics(s.mq, &next)
 	observeLifetime(s.mq, s.security)
 	r.announceCorruption(s)
+	stillDown := meta.IsStatusConditionFalse(next.Conditions, v1alpha1.ConditionQuorumAvailable)
+	if stillDown && r.quorums.get(s.mq).electing { // an election becomes an outage without a change of the status
+		r.announceAvailability(s, &s.mq.Status, &next)
+	}
 	written := r.writtenStatus(s.mq, s.obs.Now)
 	if equality.Semantic.DeepEqual(written, next) {
 		return 0, nil

@@ -16,6 +16,7 @@ import (
 type quorumState struct {
 	acted       time.Time       // when the operator last acted; zero once the informer cache shows the writes
 	down        bool            // QuorumAvailable has been False since the quorum was last up
+	electing    bool            // it is False, but only for an election so far, which no event has reported
 	corruptions []corruption    // the recent findings that an event has reported
 	pruned      *prunedWrite    // the last status write, if an outdated CRD has dropped some of its fields
 	retained    retainedVolumes // the retained PVs with the quorum's name
