@@ -50,19 +50,23 @@ func (r *MetadataQuorumReconciler) Forecast(ctx context.Context, mq *v1alpha1.Me
 	}
 	s.security = nil // the Pod of a dry run does not wait for its Secret
 
-	verdicts := map[plan.Action]plan.Finding{}
+	verdicts := map[any]plan.Finding{}
 	check := func(a plan.Action) plan.Finding {
 		if !s.canDryRun(a) {
 			return plan.Finding{}
 		}
-		if _, known := verdicts[a]; !known {
+		var key any = a
+		if pod, ok := a.(plan.CheckPod); ok { // one dry run stands for all Pods of a pool
+			key = v1alpha1.Pool(pod.NodeID)
+		}
+		if _, known := verdicts[key]; !known {
 			verdict, err := dry.dryRun(ctx, s, a)
 			if err != nil {
 				unchecked = append(unchecked, fmt.Sprintf("could not %s: %v", plan.Describe(s.mq.Name, a), err))
 			}
-			verdicts[a] = verdict
+			verdicts[key] = verdict
 		}
-		return verdicts[a]
+		return verdicts[key]
 	}
 	return plan.Predict(s.obs, check), unchecked, ctx.Err()
 }

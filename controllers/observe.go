@@ -184,6 +184,7 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 		Deleting: mq.DeletionTimestamp != nil, Paused: *spec.Paused, Hibernated: *spec.Hibernated,
 		Image:  defaultImage,
 		Voters: *spec.Voters.Replicas, Observers: *spec.Observers.Replicas, Size: spec.Storage.Size.Value(),
+		MaxUnavailable:   v1alpha1.MaxUnavailableObservers(spec),
 		FetchTimeout:     spec.Raft.FetchTimeout.Duration,
 		MinReady:         time.Duration(*spec.Rollout.MinReadySeconds) * time.Second,
 		LeaderTrial:      spec.Rollout.LeaderTrial.Duration,

@@ -142,7 +142,7 @@ func TestCreate(t *testing.T) {
   image: registry.example.com/quorum:1
   upgradePolicy: Follow
   voters: {replicas: 5}
-  observers: {replicas: 128}
+  observers: {replicas: 128, maxUnavailable: 25%}
   storage: {size: 20Gi, storageClassName: fast, accessMode: ReadWriteOncePod, whenDeleted: Delete, whenScaled: Delete}
   raft: {electionTimeout: 500ms, fetchTimeout: 1.5s, electionBackoffMax: 1s, requestTimeout: 2s, appendLinger: 0s}
   log: {segmentBytes: 64Mi}
@@ -184,6 +184,8 @@ func TestCreate(t *testing.T) {
 		"two voters":                                  {name + "spec: {voters: {replicas: 2}}", "must be 1, 3, 5 or 7"},
 		"nine voters":                                 {name + "spec: {voters: {replicas: 9}}", "must be 1, 3, 5 or 7"},
 		"more observers than a leader keeps track of": {name + "spec: {observers: {replicas: 129}}", "less than or equal to 128"},
+		"no unavailable observer":                     {name + "spec: {observers: {maxUnavailable: 0}}", "from 1 to 128"},
+		"a percentage without its sign":               {name + "spec: {observers: {maxUnavailable: '25'}}", "from 1% to 100%"},
 		"a cluster id that is none":                   {name + "spec: {clusterID: orders}", "spec.clusterID"},
 		"an image with a blank":                       {name + "spec: {image: 'a b'}", "spec.image"},
 		"an unknown strategy":                         {name + "spec: {rollout: {strategy: Surge}}", "supported values: \"InPlace\""},

@@ -5,6 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
 // Defaults of the fields that have no default in the schema.
@@ -45,6 +46,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	fill(&s.Voters, VotersSpec{})
 	fill(&s.Voters.Replicas, DefaultVoters)
 	fill(&s.Observers.Replicas, 0)
+	fill(&s.Observers.MaxUnavailable, intstr.FromInt32(1))
 	fill(&s.Storage, StorageSpec{})
 	fill(&s.Storage.Size, defaultStorageSize.DeepCopy())
 	fill(&s.Storage.AccessMode, "ReadWriteOnce")

@@ -4,6 +4,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
 // MetadataQuorum is a replicated metadata log. Voters elect a leader and commit records. Observers
@@ -200,6 +201,12 @@ type ObserversSpec struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=128
 	Replicas *int32 `json:"replicas,omitempty"`
+	// MaxUnavailable is how many observers a rolling update or a drain may take down at once: a number, or a
+	// percentage of the observers, which is rounded down. The result is at most one less than the observers, but
+	// at least 1. The first observer of an update always restarts alone. A change restarts nothing. Default: 1.
+	// +optional
+	// +kubebuilder:validation:XValidation:rule="type(self) == int ? self >= 1 && self <= 128 : self.matches('^(100|[1-9][0-9]?)%$')",message="must be a number from 1 to 128, or a percentage from 1% to 100%"
+	MaxUnavailable *intstr.IntOrString `json:"maxUnavailable,omitempty"`
 	// Config holds settings for observers only. It is merged over spec.config. A change restarts only
 	// the observers.
 	// +optional

@@ -4,8 +4,12 @@ import (
 	"context"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -45,6 +49,7 @@ var _ = Describe("Behind a DNS cache", func() {
 		expectCurrent(ctx, mq)
 		expectSteadyState(ctx, op, mq)
 		Expect(evict(ctx, memberPod(mq, (leader+1)%3))).To(MatchError(apierrors.IsTooManyRequests, "a refusal"))
+		Expect(eventsOf(ctx, mq, "QuorumLost")).To(BeEmpty())
 
 		op.stop()
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Paused = new(true) })
@@ -80,5 +85,27 @@ var _ = Describe("Behind a DNS cache", func() {
 		awaitPDBStatus(ctx, mq)
 		Expect(observers().Spec.MinAvailable.IntValue()).To(Equal(1))
 		expectSteadyState(ctx, op, mq)
+	}, SpecTimeout(3*time.Minute))
+})
+
+var _ = Describe("Maintenance", func() {
+	It("takes observers.maxUnavailable without a restart, and removes no member whose Pod would be rejected", func(ctx SpecContext) {
+		_, mq := newQuorum().voters(1).observers(3).start(ctx)
+		revision, uids := expectCurrent(ctx, mq).Status.Revision, uidsOf(ctx, mq)
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.MaxUnavailable = new(intstr.FromString("100%")) })
+		Expect(expectCurrent(ctx, mq).Status.Revision).To(Equal(revision))
+		Expect(pdbOf(ctx, mq, v1alpha1.PoolObservers).Spec.MinAvailable.IntValue()).To(Equal(1))
+
+		Expect(c.Create(ctx, &corev1.LimitRange{
+			ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "small"},
+			Spec: corev1.LimitRangeSpec{Limits: []corev1.LimitRangeItem{
+				{Type: corev1.LimitTypeContainer, Max: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")}},
+			}},
+		})).To(Succeed())
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
+			q.Spec.Rollout.RestartedAt = &metav1.Time{Time: time.Now().Add(2 * time.Second)}
+		})
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(ContainSubstring("memory"))
+		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 	}, SpecTimeout(3*time.Minute))
 })

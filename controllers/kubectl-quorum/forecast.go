@@ -44,6 +44,8 @@ type forecast struct {
 	Other       []string `json:"other"`              // changes of Services, Secrets, PDBs and the backup
 	Warnings    []string `json:"warnings,omitempty"` // why the forecast may be wrong
 
+	ObserversAtOnce int `json:"observersAtOnce,omitempty"` // how many observers restart together, if more than one
+
 	incomplete bool
 }
 
@@ -159,6 +161,9 @@ func forecastOf(mq *v1alpha1.MetadataQuorum, p plan.Forecast) *forecast {
 	if p.Trial > 0 {
 		f.Trial = p.Trial.String()
 	}
+	if p.ObserversAtOnce > 1 {
+		f.ObserversAtOnce = p.ObserversAtOnce
+	}
 	if p.DrainWait > 0 {
 		f.DrainWait = p.DrainWait.String()
 	}
@@ -203,6 +208,9 @@ func (f *forecast) show(w io.Writer) error {
 		}
 	}
 	row("Restarts:", cmp.Or(strings.Join(f.Restarted, ", "), "none"))
+	if f.ObserversAtOnce > 0 {
+		row("", fmt.Sprintf("up to %d observers at once, after the first", f.ObserversAtOnce))
+	}
 	row("New Pods:", strings.Join(f.Started, ", "))
 	row("Deleted Pods:", strings.Join(f.Stopped, ", "))
 	row("Leader:", f.leadership())

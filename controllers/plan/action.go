@@ -234,8 +234,8 @@ type (
 		RestartedAt time.Time // annotated on the Pod unless it is zero
 		Replacement bool      // drains wait until clients can resolve its address; annotated on the Pod
 	}
-	// CheckPod creates the member's next Pod as a dry run, before the first member is restarted for a
-	// new revision. A rejection stalls the rollout with reason InvalidTemplate.
+	// CheckPod creates the member's next Pod as a dry run, before the member is restarted.
+	// A rejection stalls the rollout with reason InvalidTemplate.
 	CheckPod struct {
 		NodeID   int32
 		Claim    string

@@ -27,7 +27,7 @@ func TestRolloutWithFullDisks(t *testing.T) {
 		},
 		"the second one, once the first has freed space and leads": {
 			o: quiet(upgrade(2), leader(2), full(0, 1), unready(0, 1, 2), lagging(time.Hour, 0, 1), uncommitted), reason: v1alpha1.ReasonReplacingBroken,
-			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
+			actions: []Action{dryRun(1), DeletePod{"orders-1", "u-1", 1}},
 		},
 		"not before the first has caught up": {
 			o: quiet(upgrade(2), full(0, 1), unready(0, 1, 2), hour, uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,

@@ -3,6 +3,8 @@ package plan
 import (
 	"slices"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // This file predicts what a spec will do. It runs Next again and again on a simulated cluster (forecast_cluster.go),
@@ -24,6 +26,8 @@ type Forecast struct {
 	Restarted []int32 // members whose Pods are replaced, in that order
 	Started   []int32 // members that get a Pod, and have none now
 	Stopped   []int32 // members whose Pods are deleted and not replaced
+	// ObserversAtOnce is how many of the restarted observers may be unavailable together.
+	ObserversAtOnce int
 	// LeaderMoves is true if Leader, the current leader, hands off.
 	LeaderMoves bool
 	Leader      int32
@@ -68,6 +72,8 @@ func Predict(o Observation, check func(Action) Finding) Forecast {
 		f.WayBack = u.StableRevision
 	}
 	c.run(&f, check)
+	observers := slices.DeleteFunc(slices.Clone(f.Restarted), func(id int32) bool { return id < v1alpha1.FirstObserverID })
+	f.ObserversAtOnce = min(len(observers), int(o.Want.MaxUnavailable))
 	f.Voters = Replicas{From: len(voterSet(o)), To: len(voterSet(c.o))}
 	f.Observers = Replicas{From: len(observerSlots(o)), To: len(observerSlots(c.o))}
 	return f

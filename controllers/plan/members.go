@@ -270,6 +270,8 @@ func (o Observation) predictsFailure(m, next member) bool {
 		return false
 	case withoutVote && m.pod.ErrorCode == foreignData: // it has bound another cluster's volume
 		return false
+	case next.observer && o.inWave(m):
+		return false
 	case !m.observer && next.observer && o.starting(m.pod): // or the observer would have to restart once more
 		return !revisionProven(o)
 	case m.observer && !next.observer: // a voter that runs the revision is better evidence

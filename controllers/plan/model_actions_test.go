@@ -73,6 +73,10 @@ func (m *model) arrive(a Action) {
 		}
 	case CreateShared:
 		m.shared[a.Name] = true
+	case CloseBudget:
+		m.closed[a.Pool] = a.Until
+	case OpenBudget:
+		delete(m.closed, a.Pool)
 	case CreateRevision:
 		m.revisions = append(m.revisions, a.Name)
 	case RaiseRevision:
@@ -136,7 +140,7 @@ func (m *model) arrive(a Action) {
 		}
 		m.pods[a.NodeID] = &modelPod{Pod: Pod{
 			Name: PodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, Revision: a.Revision, RestartedAt: a.RestartedAt,
-			Created: m.now, Phase: corev1.PodPending, Grace: time.Minute, Node: "n",
+			Created: m.now, Phase: corev1.PodPending, Grace: time.Minute, Node: "n", Replacement: a.Replacement,
 		}}
 	case CheckPod:
 	case MarkLeaving:
@@ -228,7 +232,7 @@ func (m *model) held() (end int64) {
 func (m *model) mayEvict(id int32) bool {
 	stay, ready := m.budget, 0
 	if id >= v1alpha1.FirstObserverID {
-		stay = int(m.want.Observers) - 1
+		stay = int(m.want.Observers - m.want.MaxUnavailable)
 	}
 	for other, p := range m.pods {
 		if v1alpha1.Pool(other) == v1alpha1.Pool(id) && p.Ready && !p.Terminating {
@@ -236,7 +240,7 @@ func (m *model) mayEvict(id int32) bool {
 		}
 	}
 	p := m.pods[id]
-	return p == nil || !p.Ready || ready > stay
+	return p == nil || !p.Ready || (ready > stay && m.closed[v1alpha1.Pool(id)].IsZero())
 }
 
 // remove starts to terminate a Pod for the planner. It checks that a majority remains, and that voters

@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // model simulates an API server, a kubelet and a quorum, in just enough detail for the planner. One
@@ -27,8 +29,9 @@ type model struct {
 	pods       map[int32]*modelPod
 	formatPods map[int32]*FormatPod
 	shared     map[string]bool
-	budget     int      // minAvailable of the voters' PDB
-	revisions  []string // stored, the newest last
+	budget     int                  // minAvailable of the voters' PDB
+	closed     map[string]time.Time // the deadlines of the closed PDBs, by pool
+	revisions  []string             // stored, the newest last
 	memory     Memory
 	handoff    *Handoff
 	handoffs   int // number of accepted handoffs
@@ -125,7 +128,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 		fail: fail, now: now, revision: "r1", leader: -1,
 		bad: map[string]bool{}, claims: map[string]*modelClaim{}, pods: map[int32]*modelPod{}, formatPods: map[int32]*FormatPod{},
 		shared: map[string]bool{}, cut: map[int32]time.Time{}, zones: map[string]int{}, diskGone: map[string]bool{},
-		formatsFor: map[types.UID][]InitialVoter{},
+		formatsFor: map[types.UID][]InitialVoter{}, closed: map[string]time.Time{},
 	}
 	m.plan = m.twice
 	m.want = build(int(voters), 0).Want
@@ -166,6 +169,11 @@ func (m *model) observe() Observation {
 			s.State = SharedCurrent
 		}
 		o.Shared = append(o.Shared, s)
+	}
+	if m.want.DNSCacheTTL > 0 {
+		for _, pool := range []string{v1alpha1.PoolObservers, v1alpha1.PoolVoters} {
+			o.Budgets = append(o.Budgets, PoolBudget{Pool: pool, ClosedUntil: m.closed[pool]})
+		}
 	}
 	stored := slices.Contains(m.revisions, m.revision)
 	o.Revision = Revision{Name: m.revision, Stored: stored, Config: stored, Newest: stored && m.revisions[len(m.revisions)-1] == m.revision}
@@ -351,6 +359,7 @@ func (m *model) kubelet() {
 				m.fail("voter %d starts with the voters %v on its disk, want %v", id, c.formattedWith, c.Initial)
 			}
 			p.Phase, p.Running, p.Started, p.Problem, p.caughtUp = corev1.PodRunning, true, m.now, "", time.Time{}
+			p.AddressSince = cmp.Or(p.AddressSince, m.now)
 			m.started = true
 			if c.dir == "" { // as `quorum run` on an empty disk
 				c.dir = "own-" + string(m.uid())

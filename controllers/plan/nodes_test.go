@@ -61,7 +61,7 @@ func TestStrandedMembers(t *testing.T) {
 	ownRevision := []Action{CreateMemberPod{NodeID: 2, Claim: "c2", Revision: "orders-own"}}
 	run(t, map[string]row{
 		"a voter on an excluded node is skipped": {
-			o: quiet(upgrade(1000), excluded(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{Pod: "orders-0", UID: "u-0", NodeID: 0}},
+			o: quiet(upgrade(1000), excluded(2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 		"and then reported": {o: quiet(upgrade(0, 1, 1000, 1001), excluded(2)), reason: v1alpha1.ReasonNodeExcluded, stalled: true},
 		"a leader without a possible successor does not hide that": {

@@ -83,6 +83,8 @@ type Want struct {
 	Migrate     bool      // storage.migrate
 	RestartedAt time.Time // spec.rollout.restartedAt; zero if no restart was requested
 	Restore     *Restore  // spec.restore, or nil
+	// MaxUnavailable is observers.maxUnavailable as a number, which is at least 1.
+	MaxUnavailable int32
 	// AttributesClass is storage.volumeAttributesClassName, or "".
 	AttributesClass string
 

@@ -31,20 +31,19 @@ func TestAnObserverThatIsDownDelaysNoUpdate(t *testing.T) {
 	diskOn := func(node PinnedNode) change { return claims(func(c *Claim) { c.PinnedTo = node }, 1001) }
 	check := CheckPod{NodeID: 1000, Claim: "c1000", Revision: newRevision}
 	deleteCanary := DeletePod{Pod: "orders-1000", UID: "u-1000", NodeID: 1000} // the PDB would refuse an eviction
-	evictVoter := EvictPod{Pod: "orders-2", UID: "u-2", NodeID: 2}
 	run(t, map[string]row{
 		"its node is unreachable": {o: quiet(upgrade(), onDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{check, deleteCanary}},
 		"it is stuck terminating": {o: quiet(upgrade(), evictedFromDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{check, deleteCanary}},
-		"it was the canary":       {o: quiet(upgrade(1001), onDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{deleteCanary}},
+		"it was the canary":       {o: quiet(upgrade(1001), onDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{check, deleteCanary}},
 		"it had crashed before its node failed": {
-			o: quiet(upgrade(1000, 1001), crashed("", 1001), evictedFromDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{evictVoter},
+			o: quiet(upgrade(1000, 1001), crashed("", 1001), evictedFromDeadNode(1001)), reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"its disk is on a failed node, and the revision changes the placement": {
 			o:      quiet(upgrade(1001), withoutNode(1001), diskOn(PinnedNode{Name: "n1", NotReady: true})),
-			reason: v1alpha1.ReasonReplacing, actions: []Action{deleteCanary},
+			reason: v1alpha1.ReasonReplacing, actions: []Action{check, deleteCanary},
 		},
 		"or on a cordoned node": {
-			o: quiet(upgrade(1001), withoutNode(1001), cordoned(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{deleteCanary},
+			o: quiet(upgrade(1001), withoutNode(1001), cordoned(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{check, deleteCanary},
 		},
 		"the canary comes back updated, although no observer shows that the revision can be scheduled": {
 			o: quiet(upgrade(1001), withoutNode(1001), noPod(1000), func(o *Observation) {

@@ -38,7 +38,7 @@ func TestObservers(t *testing.T) {
 		},
 		"a change of the observers' template restarts no voter": {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Revision.VotersAlike = []string{oldRevision} }),
-			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1001", "u-1001", 1001}},
+			reason: v1alpha1.ReasonReplacing, actions: evict(1001),
 		},
 		"its Pod stays if it is still there": {
 			o: quiet(parked(1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{UnparkClaim{"c1001", "u-c1001", 1001}},
@@ -69,7 +69,7 @@ func TestObservers(t *testing.T) {
 			o: quiet(scale(1), noView), reason: v1alpha1.ReasonNoLeader, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
 		"removing an observer postpones the rollout's restart to a later reconcile": {
-			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
+			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{dryRun(2), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer's PVC that is being deleted holds its place": {
 			o: quiet(deletingClaim(1001), noPod(1001)), reason: v1alpha1.ReasonClaimDeleting,

@@ -24,7 +24,7 @@ func TestReadyWaitsForSecurity(t *testing.T) {
 			o: quiet(pending(tooOld), wasReady), reason: v1alpha1.ReasonImageTooOld, stalled: true,
 		},
 		"but not while a newer one is rolled out": {
-			o: build(3, 0, pending(tooOld), upgrade(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
+			o: build(3, 0, pending(tooOld), upgrade(2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 	})
 }

@@ -105,7 +105,7 @@ func TestQuietTimes(t *testing.T) {
 				o.Pods[0].Revision = "a" // and so not dropped
 			}, func(o *Observation) { o.Want.Paused = false }),
 			reason:  v1alpha1.ReasonReplacing, // voter 0 is outdated
-			actions: []Action{DeleteRevision{"b", "u", "v"}, EvictPod{"orders-0", "u-0", 0}},
+			actions: []Action{DeleteRevision{"b", "u", "v"}, dryRun(0), EvictPod{"orders-0", "u-0", 0}},
 		},
 	})
 }

@@ -66,7 +66,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), deletion)
 		case m.mayBeExcluded(): // its new Pod would get the same revision again
 		case cannotStart && o.outdated(p) && !o.unschedulableBeforeUpdate(m) && mayReplaceBroken(o, m):
-			acts := append(dryRunNewRevision(o, m), deletion)
+			acts := append(dryRunNextPod(o, m), deletion)
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.ErrorCode, p.Problem)), acts...)
 		}
 	}
@@ -102,9 +102,10 @@ func (o Observation) onLostNode(p *Pod) bool {
 	return p.Terminating && o.Now.Sub(p.TerminatingSince) > lostNodeFactor*p.Grace
 }
 
-// dryRunNewRevision validates a new revision's Pod with a dry run before the first member is restarted for it.
-func dryRunNewRevision(o Observation, m member) []Action {
-	if m.claim == nil || slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Revision == o.Revision.Name }) {
+// dryRunNextPod validates a member's next Pod with a dry run before its restart. Other Pods of the revision prove nothing,
+// because admission rules can have changed since their creation.
+func dryRunNextPod(o Observation, m member) []Action {
+	if m.claim == nil {
 		return nil
 	}
 	return []Action{CheckPod{NodeID: m.id, Claim: m.claim.Name, Revision: o.Revision.Name}}

@@ -27,7 +27,7 @@ func TestRejectedPods(t *testing.T) {
 			o: quiet(rejected(rejectedRetry, 2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
 		"a corrected spec is taken at once": {
-			o: quiet(upgrade(0, 1), rejected(time.Second, 2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
+			o: quiet(upgrade(0, 1), rejected(time.Second, 2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(2), DeletePod{"orders-2", "u-2", 2}},
 		},
 		"an outdated one stays if it would come back as it is": {
 			o: quiet(upgrade(1000), rejected(time.Second, 2, 1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,

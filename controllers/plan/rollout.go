@@ -33,7 +33,7 @@ func rolloutOrVoterChange(o Observation) (Step, bool) {
 //	hand off 1→2   once, to an updated voter that clients can reach
 //	wait           while voter 2 leads for rollout.leaderTrial (trial.go)
 //	evict 1        now a follower
-//	evict 1001     the remaining observers
+//	evict 1001     the remaining observers, up to observers.maxUnavailable at once (waves.go)
 //
 // After each eviction, missingPods recreates the Pod, and the gates wait until the member has been
 // ready and caught up for minReadySeconds. The rule settle waits for the last one.
@@ -172,31 +172,6 @@ func (o Observation) unschedulableBeforeUpdate(m member) bool {
 	return slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.keepsRunning() && p.Revision == m.pod.Revision })
 }
 
-// replaceObserver restarts the next observer. One that is not ready goes first, because the PDB may
-// allow no other eviction while it is down.
-func replaceObserver(o Observation, observers []member) (Step, bool) {
-	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
-	// Do not wait for non-voters that are down for a reason other than the wanted revision.
-	others := slices.DeleteFunc(members(o), func(m member) bool {
-		joinerWithoutPod := o.joins(m) && m.pod == nil
-		withoutVote := m.observer || o.joins(m)
-		return joinerWithoutPod || (withoutVote && o.downAnyway(m))
-	})
-	for _, gate := range []Finding{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
-		if gate.Reason != "" {
-			return refused(gate)
-		}
-	}
-	// While such an observer is down, or one has no PVC, the observers' PDB allows no eviction, so delete the Pod
-	// instead. That is safe, because a drain cannot evict another observer either.
-	all := observerMembers(o)
-	spent := len(all) < int(o.Want.Observers) || slices.ContainsFunc(all, o.downAnyway)
-	if !m.observer { // it has yet to join the voter set, and the voters' PDB covers it
-		spent = slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.pod == nil || !voter.pod.Ready })
-	}
-	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %s", o.podName(m.id)), m.pod.Ready && !spent)
-}
-
 // replaceFollower restarts the next follower. It prefers one that does not contribute. Next it prefers
 // one that is not ready, because the PDB may allow no other eviction while that one is down. Otherwise
 // it takes the highest node ID.
@@ -265,7 +240,7 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 // remove deletes a member's Pod so that it is recreated. If evict is true it uses the Eviction API, so
 // that a concurrent node drain cannot take a second member. That is neither possible nor needed while the PDB allows no eviction.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
-	acts := dryRunNewRevision(o, m)
+	acts := dryRunNextPod(o, m)
 	drainsBlocked := budgetStaysClosed(o, m) || (!m.observer && budgetAllowsNoEviction(o))
 	if evict && !drainsBlocked {
 		return do(reason, message, append(acts, EvictPod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)

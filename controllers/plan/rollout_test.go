@@ -16,14 +16,14 @@ func TestRollout(t *testing.T) {
 			actions: []Action{CheckPod{1000, "c1000", newRevision}, EvictPod{"orders-1000", "u-1000", 1000}},
 		},
 		"then a follower, not the second observer": {
-			o: quiet(upgrade(1000)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			o: quiet(upgrade(1000)), reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"without observers a follower is the first": {
 			o: build(3, 0, upgrade()), reason: v1alpha1.ReasonReplacing,
 			actions: []Action{CheckPod{2, "c2", newRevision}, EvictPod{"orders-2", "u-2", 2}},
 		},
 		"the next follower when the last one has settled": {
-			o: quiet(upgrade(1000, 2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
+			o: quiet(upgrade(1000, 2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 		"it waits while the last one shuts down": {
 			o: quiet(upgrade(1000), terminating(2)), reason: v1alpha1.ReasonMemberTerminating,
@@ -89,7 +89,7 @@ func TestRollout(t *testing.T) {
 			o: quiet(upgrade(1000, 0, 2), unready(0, 2), fresh(0, 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
 		"the old leader is restarted as a follower": {
-			o: quiet(upgrade(1000, 0, 2), leader(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1", "u-1", 1}},
+			o: quiet(upgrade(1000, 0, 2), leader(2)), reason: v1alpha1.ReasonReplacing, actions: evict(1),
 		},
 		"not before a majority names the new leader": {
 			o:      quiet(upgrade(1000, 0, 2), leader(2), func(o *Observation) { o.View.ConfirmedBy = 1 }),
@@ -107,22 +107,22 @@ func TestRollout(t *testing.T) {
 		},
 		"an old leader that never follows is restarted anyway": {
 			o:      quiet(upgrade(1000, 0, 2), leader(2), notFollowing(1)),
-			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1", "u-1", 1}},
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(1), DeletePod{"orders-1", "u-1", 1}},
 		},
 		"a leader that was updated by itself needs no handoff": {
-			o: quiet(upgrade(1000, 1), leader(1)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			o: quiet(upgrade(1000, 1), leader(1)), reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"the other observers come last": {
-			o: quiet(upgrade(1000, 0, 1, 2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1001", "u-1001", 1001}},
+			o: quiet(upgrade(1000, 0, 1, 2)), reason: v1alpha1.ReasonReplacing, actions: evict(1001),
 		},
 		"an observer that isn't ready is deleted, because no client reads from it": {
-			o: quiet(upgrade(1000, 0, 1, 2), unready(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
+			o: quiet(upgrade(1000, 0, 1, 2), unready(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{dryRun(1001), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"no voter is restarted while another one is behind": {
 			o: quiet(upgrade(1000), lagging(5*time.Second, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
 		"a voter that is long behind goes first, if the others are a majority without it": {
-			o: quiet(upgrade(1000), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
+			o: quiet(upgrade(1000), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(0), DeletePod{"orders-0", "u-0", 0}},
 		},
 		"if two voters are behind, neither is restarted": {
 			o: quiet(upgrade(1000), lagging(time.Minute, 0, 2)), reason: v1alpha1.ReasonQuorumAtStake,
@@ -132,10 +132,10 @@ func TestRollout(t *testing.T) {
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 4, Claim: "c4", Revision: newRevision}},
 		},
 		"a PVC that is being deleted keeps its Pod; the others continue, and not by eviction, which the PDB refuses": {
-			o: quiet(upgrade(1000), deletingClaim(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
+			o: quiet(upgrade(1000), deletingClaim(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{dryRun(0), DeletePod{"orders-0", "u-0", 0}},
 		},
 		"a voter whose next Pod would find no node stays; the others continue": {
-			o: quiet(upgrade(1000), cordoned(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
+			o: quiet(upgrade(1000), cordoned(2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 		"and the number of voters follows the spec": {
 			o: quiet(upgrade(0, 1, 1000, 1001), cordoned(2), want(func(w *Want) { w.Voters = 5 })), reason: v1alpha1.ReasonScalingVoters,
@@ -143,7 +143,7 @@ func TestRollout(t *testing.T) {
 		},
 		"then the node is named": {o: quiet(upgrade(0, 1, 1000, 1001), cordoned(2)), reason: v1alpha1.ReasonNodeCordoned, stalled: true},
 		"a follower that isn't ready goes first: the PDB keeps the others": {
-			o: quiet(upgrade(1000), full(0), unready(0)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
+			o: quiet(upgrade(1000), full(0), unready(0)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 		"so does an observer": {
 			o: quiet(upgrade(), unready(1001)), reason: v1alpha1.ReasonReplacing,
@@ -159,27 +159,27 @@ func TestRollout(t *testing.T) {
 		},
 		"until leadership has been stable": {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.LastLeaderChange = 4, now.Add(-6*time.Minute) }),
-			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"a Pod that is stuck terminating is named, and never force-deleted": {
 			o:      quiet(upgrade(1000), terminating(2), pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 2)),
 			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
 		},
 		"a restart that is due takes every older member": {
-			o: quiet(restarted), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1000", "u-1000", 1000}},
+			o: quiet(restarted), reason: v1alpha1.ReasonReplacing, actions: evict(1000),
 		},
 		"a restart takes a broken member first": {
-			o: quiet(restarted, waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
+			o: quiet(restarted, waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(0), DeletePod{"orders-0", "u-0", 0}},
 		},
 		"a crashing observer does not hold back the restart of voters": {
 			o:      quiet(restarted, created(restart, 1000, 1001), crashed("", 1001)),
-			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"a restart in the future waits": {
 			o: quiet(want(func(w *Want) { w.RestartedAt = now.Add(time.Hour) })), reason: v1alpha1.ReasonUpToDate,
 		},
 		"a Pod created since then is not restarted again": {
-			o: quiet(restarted, created(restart, 1000)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			o: quiet(restarted, created(restart, 1000)), reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 		"nor one annotated with the restart, if clocks differ": {
 			o:      quiet(restarted, created(restart.Add(-time.Second), 0, 1, 2, 1000, 1001), pods(func(p *Pod) { p.RestartedAt = restart }, 0, 1, 2, 1000, 1001)),
@@ -239,7 +239,7 @@ func TestBrokenMembers(t *testing.T) {
 		},
 		"a corrected spec replaces the stuck Pod before anything else": {
 			o:      quiet(upgrade(0, 1, 1001), pods(func(p *Pod) { p.Revision = "orders-bad" }, 1000), waiting("ImagePullBackOff", 1000), upgrade(0, 1, 1001, 1000), pods(func(p *Pod) { p.Revision = "orders-bad" }, 1000)),
-			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1000", "u-1000", 1000}},
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(1000), DeletePod{"orders-1000", "u-1000", 1000}},
 		},
 		"when all voters crash on a bad spec, the corrected one gets through without a quorum": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), noView), reason: v1alpha1.ReasonReplacingBroken,
@@ -250,18 +250,18 @@ func TestBrokenMembers(t *testing.T) {
 		},
 		"the next one as soon as the last one runs, ready or not": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), unready(0), noView), reason: v1alpha1.ReasonReplacingBroken,
-			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
+			actions: []Action{dryRun(1), DeletePod{"orders-1", "u-1", 1}},
 		},
 		"a Pod that is still starting is left alone: its status lags, and its member may already lead": {
 			o: quiet(upgrade(0), waiting("", 1, 2), created(now.Add(-time.Second), 1, 2), unready(0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
 		"unless it reports a problem": {
 			o:      quiet(upgrade(0), waiting("", 1), waiting("ErrImagePull", 2), created(now.Add(-time.Second), 1, 2), unready(0), noView),
-			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(2), DeletePod{"orders-2", "u-2", 2}},
 		},
 		"or has not started within a minute": {
 			o:      quiet(upgrade(0), waiting("", 1, 2), created(now.Add(-time.Minute), 1, 2), unready(0), noView),
-			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1", "u-1", 1}},
+			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(1), DeletePod{"orders-1", "u-1", 1}},
 		},
 		"not before the last one runs: the corrected spec may be as bad as the last": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), created(now.Add(-time.Second), 0), noView), reason: v1alpha1.ReasonNoLeader,

@@ -197,7 +197,7 @@ func overQuota(ids ...int32) change {
 
 // Problems of observers do not affect commits, so they must not block voters.
 func TestObserversDoNotBlockVoters(t *testing.T) {
-	next := []Action{EvictPod{"orders-0", "u-0", 0}}
+	next := evict(0)
 	alike := func(o *Observation) { o.Revision.PlacedAlike = true }
 	votersAlike := func(o *Observation) { o.Revision.VotersPlacedAlike = true }
 	refusedPod := overQuota(1001)
@@ -227,14 +227,14 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		},
 		"unless it lacks quota, and the revision is not the cause": {
 			o: build(3, 1, upgrade(1000), unplaced(1000), alike), reason: v1alpha1.ReasonReplacing,
-			actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			actions: evict(2),
 		},
 		"the revision may be the cause": {
 			o: build(3, 1, upgrade(1000), unplaced(1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"but not for voters, if only observers ask for another place": {
 			o: quiet(upgrade(1000), unplaced(1000), votersAlike), reason: v1alpha1.ReasonReplacing,
-			actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+			actions: evict(2),
 		},
 		"and such a voter comes back with the new revision": {
 			o: quiet(upgrade(1000), unplaced(1000), votersAlike, noPod(2), func(o *Observation) {

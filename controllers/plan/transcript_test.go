@@ -30,6 +30,20 @@ var scenarios = map[string]func(*recorder){
 		r.event("the user requests a restart")
 		r.want.RestartedAt = r.now
 	},
+	"dns-cache": func(r *recorder) {
+		r.want.DNSCacheTTL = 30 * time.Second
+		r.event("DNS caches keep an address for 30s, and a drain evicts voter 2")
+		r.evict(2)
+		r.recordUntil(func(Step) bool { return r.pods[2].keepsServing() && r.mayEvict(0) })
+		r.update("r2")
+		r.recordUntil(func(s Step) bool { return finished(s) && len(r.closed) == 0 })
+	},
+	"waves": func(r *recorder) {
+		r.event("the user asks for six observers, of which three may be unavailable")
+		r.want.Observers, r.want.MaxUnavailable = 6, 3
+		r.recordUntil(finished)
+		r.update("r2")
+	},
 	"failed-canary": func(r *recorder) {
 		r.bad["r2"] = true
 		r.update("r2")

@@ -41,9 +41,13 @@ func leaderRemoved() change {
 
 func evicted(ids ...int32) change { return pods(func(p *Pod) { p.Evicted = true }, ids...) }
 
+func dryRun(id int32) CheckPod {
+	return CheckPod{NodeID: id, Claim: runningPod(id, newRevision).Claim, Revision: newRevision}
+}
+
 func evict(id int32) []Action {
 	p := runningPod(id, "")
-	return []Action{EvictPod{Pod: p.Name, UID: p.UID, NodeID: id}}
+	return []Action{dryRun(id), EvictPod{Pod: p.Name, UID: p.UID, NodeID: id}}
 }
 
 func TestLeaderTrial(t *testing.T) {
@@ -76,10 +80,10 @@ func TestLeaderTrial(t *testing.T) {
 			o: onTrial(upgrade(1000, 2), leader(0), deletingClaim(0)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(0)},
 		},
 		"a voter that is long behind is not held": {
-			o: onTrial(lagging(time.Minute, 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
+			o: onTrial(lagging(time.Minute, 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(1), DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
 		},
 		"nor one that crashes": {
-			o: onTrial(crashed("", 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
+			o: onTrial(crashed("", 1)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{dryRun(1), DeletePod{Pod: "orders-1", UID: "u-1", NodeID: 1}},
 		},
 		"nor one with a full disk": {o: onTrial(full(1), unready(1)), reason: v1alpha1.ReasonReplacing, actions: evict(1)},
 		"a restart has no trial": {
@@ -89,7 +93,7 @@ func TestLeaderTrial(t *testing.T) {
 		},
 		"nor has a single voter": {
 			o: build(1, 1, upgrade(1000), want(func(w *Want) { w.LeaderTrial, w.LeaderTrialSet = time.Hour, true })), reason: v1alpha1.ReasonSingleVoterRestart,
-			actions: []Action{DeletePod{Pod: "orders-0", UID: "u-0", NodeID: 0}},
+			actions: []Action{dryRun(0), DeletePod{Pod: "orders-0", UID: "u-0", NodeID: 0}},
 		},
 		"the first handoff is made": {o: onTrial(leader(1), notStarted), reason: v1alpha1.ReasonHandingOff, actions: []Action{handOffFrom(1, 0, 2)}},
 		"the update stalls if the old voter leads again": {

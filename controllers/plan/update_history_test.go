@@ -145,6 +145,9 @@ func playUpdates(seed uint64, ages *rand.Rand, plan func(Observation) Step, reas
 		model: m, random: random, planner: plan, specs: 1,
 		movesPods: random.IntN(2) == 0, crashes: map[string]bool{}, cannotCede: map[string]bool{},
 	}
+	if ages != nil {
+		m.want.DNSCacheTTL = time.Duration(ages.IntN(2)) * 20 * time.Second
+	}
 	m.noRoom = map[int32]bool{}
 	m.want.MinReady = time.Duration(random.IntN(3)) * time.Second
 	if random.IntN(2) == 0 {

@@ -30,7 +30,7 @@ func build(voters, observers int, changes ...change) Observation {
 	o := Observation{
 		Now: now,
 		Want: Want{
-			Name: "orders", UID: "u-orders", Image: "quorum:1", Voters: int32(voters), Observers: int32(observers),
+			Name: "orders", UID: "u-orders", Image: "quorum:1", Voters: int32(voters), Observers: int32(observers), MaxUnavailable: 1,
 			FetchTimeout: 2 * time.Second, MinReady: 10 * time.Second, MemberTimeout: 10 * time.Minute,
 			HandoffMaxPause: 250 * time.Millisecond, HandoffCatchUp: 10 * time.Second,
 		},

@@ -20,7 +20,7 @@ import (
 func Shared(mq *v1alpha1.MetadataQuorum, voters int) []Object {
 	observers := int(*v1alpha1.Resolve(&mq.Spec).Observers.Replicas)
 	return []Object{
-		budget(mq, v1alpha1.PoolObservers, max(observers-1, 0)),
+		budget(mq, v1alpha1.PoolObservers, max(observers-int(v1alpha1.MaxUnavailableObservers(&mq.Spec)), 0)),
 		budget(mq, v1alpha1.PoolVoters, voters),
 		addServiceMetadata(mq, bootstrap(mq)),
 		addServiceMetadata(mq, peers(mq)),
