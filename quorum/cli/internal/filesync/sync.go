@@ -173,12 +173,13 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	background.Go(func() { s.catchUpOnRequest(ctx, table) })
-	tick := time.NewTicker(retryInterval)
-	defer tick.Stop()
+	timer := time.NewTimer(repairInterval)
+	defer timer.Stop()
 	var previous client.TableView
 	var writeErr error
-	due := true        // the files must be written even if no key has changed
-	announced := false // the program has been told about a complete state
+	var retryAt time.Time // when a failed write is repeated
+	due := true           // the files must be written even if no key has changed
+	announced := false    // the program has been told about a complete state
 	for {
 		view := table.View()
 		if errors.Is(view.Status.Err, client.ErrTooManyKeys) {
@@ -187,8 +188,9 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 		if due || differs(view, previous) {
 			var result Result
 			result, writeErr = s.write(view)
+			retryAt = time.Now().Add(retryInterval)
 			s.warn("Cannot update the files", writeErr)
-			if result.Changed || writeErr == nil && !announced {
+			if result.Changed || (writeErr == nil && !announced) {
 				announced = writeErr == nil
 				s.signalChange()
 			}
@@ -198,16 +200,32 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 		s.noteContact(view.Status)
 		s.repairIfDue()
 		previous = view
+		timer.Reset(s.untilNextTask(retryAt))
 		select {
 		case <-ctx.Done():
 			return
 		case <-view.Replaced():
-			due = false
-		case <-tick.C:
-			due = writeErr != nil
+		case <-timer.C:
 		}
+		due = writeErr != nil && !time.Now().Before(retryAt)
 	}
 }
+
+// untilNextTask returns how long the loop may sleep if the table does not change: until it must repair the files, repeat a
+// failed write, or report a loss of contact.
+func (s *syncer) untilNextTask(retryAt time.Time) time.Duration {
+	now := s.health.get()
+	wait := repairInterval - time.Since(s.verified)
+	if now.writeErr != nil {
+		wait = min(wait, time.Until(retryAt))
+	}
+	if now.contactErr == nil {
+		wait = min(wait, s.contactTimeout()-time.Since(now.lastContact))
+	}
+	return wait
+}
+
+func (s *syncer) contactTimeout() time.Duration { return max(s.Timeout, 3*time.Second) }
 
 // catchUpOnRequest brings the table to the end of the log when `apply --wait` finds it behind, at most once a second.
 func (s *syncer) catchUpOnRequest(ctx context.Context, table *client.Table) {
@@ -308,7 +326,7 @@ func (s *syncer) repairIfDue() {
 		return
 	}
 	s.verified = time.Now()
-	repaired, err := s.Dir.Repair()
+	repaired, err := s.Dir.Repair(s.verified)
 	s.warn("Cannot repair the files", err)
 	s.health.update(func(now *state) {
 		now.repairErr = err
@@ -328,7 +346,7 @@ func (s *syncer) noteContact(status client.TableStatus) {
 		lastContact = s.health.get().lastContact
 	}
 	err := status.Err
-	if err == nil && time.Since(lastContact) > max(s.Timeout, 3*time.Second) {
+	if err == nil && time.Since(lastContact) >= s.contactTimeout() {
 		err = errNoContact
 	}
 	s.health.update(func(now *state) { now.lastContact, now.contactErr = lastContact, err })

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -213,6 +214,45 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 	wantFiles(t, dir, "a=1")
 }
 
+// later is a time at which the metadata of the files that exist now can be trusted.
+func later() time.Time { return time.Now().Add(time.Minute) }
+
+// awaitNewFileTime returns once the file system's clock has advanced, so that the next change gets a time of its own.
+func awaitNewFileTime(t *testing.T) {
+	t.Helper()
+	probe := filepath.Join(t.TempDir(), "probe")
+	touch := func() time.Time {
+		must(t, os.WriteFile(probe, []byte("x"), 0o600))
+		info, err := os.Stat(probe)
+		must(t, err)
+		return info.ModTime()
+	}
+	for first := touch(); touch().Equal(first); {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func wantRepair(t *testing.T, d *Dir, now time.Time, want bool) {
+	t.Helper()
+	if repaired, err := d.Repair(now); repaired != want || err != nil {
+		t.Errorf("repaired %t, %v; want %t", repaired, err, want)
+	}
+}
+
+// The test changes the expected content, which only a read of the file can reveal.
+func TestRepairReadsOnlyIfTheMetadataCanHideAnEdit(t *testing.T) {
+	for age, wantRead := range map[time.Duration]bool{0: true, time.Minute: false} {
+		dir := t.TempDir()
+		d := open(t, dir)
+		write(t, d, 1, "a=1", "b/c=1")
+		info, err := os.Stat(dir)
+		must(t, err)
+		wantRepair(t, d, info.ModTime().Add(age), false)
+		d.current.files["b/c"] = []byte("2")
+		wantRepair(t, d, later(), wantRead)
+	}
+}
+
 func TestRepair(t *testing.T) {
 	edit := func(name string) error { return os.WriteFile(name, []byte("9"), 0o600) }
 	saveOver := func(name string) error { return errors.Join(edit(name+"~"), os.Rename(name+"~", name)) }
@@ -225,17 +265,23 @@ func TestRepair(t *testing.T) {
 		"a deleted ..data":      func(dir string) error { return os.Remove(dir + "/..data") },
 		"a deleted version":     func(dir string) error { name, _ := filepath.EvalSymlinks(dir + "/..data"); return os.RemoveAll(name) },
 		"the deleted directory": os.RemoveAll,
+		"an edit that keeps the size and time": func(dir string) error {
+			info, err := os.Stat(dir + "/a")
+			if err != nil {
+				return err
+			}
+			return errors.Join(edit(dir+"/a"), os.Chtimes(dir+"/a", info.ModTime(), info.ModTime()))
+		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "files")
 			d := open(t, dir)
 			write(t, d, 1, "a=1", "b/c=1")
+			wantRepair(t, d, later(), false)
+			awaitNewFileTime(t)
 			must(t, damage(dir))
-			for _, want := range []bool{true, false} {
-				if repaired, err := d.Repair(); repaired != want || err != nil {
-					t.Errorf("repaired %t, %v; want %t", repaired, err, want)
-				}
-			}
+			wantRepair(t, d, later(), true)
+			wantRepair(t, d, later(), false)
 			wantFiles(t, dir, "a=1", "b/c=1")
 		})
 	}
@@ -251,7 +297,7 @@ func TestRepairOfALargeDirectory(t *testing.T) {
 	}
 	write(t, d, 1, pairs...)
 	must(t, os.WriteFile(dir+"/z/0000", []byte("9"), 0o600))
-	_, err := d.Repair()
+	_, err := d.Repair(later())
 	must(t, err)
 	wantFiles(t, dir, pairs...)
 	pairs[0] = "a=2"
@@ -268,7 +314,7 @@ func TestStraysAreNeverDeleted(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("stray "+name), 0o600))
 	}
-	if repaired, err := d.Repair(); repaired || err != nil {
+	if repaired, err := d.Repair(later()); repaired || err != nil {
 		t.Errorf("strays were taken for damage: %v", err)
 	}
 	d.Close()
@@ -327,7 +373,7 @@ func TestRepairReplacesAForeignLink(t *testing.T) {
 	write(t, d, 1, "a=1", "b=2")
 	must(t, os.Remove(dir+"/a"))
 	must(t, os.Symlink("b", dir+"/a"))
-	repaired, err := d.Repair()
+	repaired, err := d.Repair(later())
 	if data, _ := os.ReadFile(dir + "/a"); !repaired || err != nil || string(data) != "1" {
 		t.Errorf("repaired %t, %v; the file has %q", repaired, err, data)
 	}
@@ -389,7 +435,25 @@ func TestForeignDirectoriesAreRefused(t *testing.T) {
 	}
 }
 
-// limitFileSize makes writes of larger files fail, as on a full disk.
+// inOwnProcess reports whether this process runs only the calling test. If not, it runs the test in such a process.
+func inOwnProcess(t *testing.T) bool {
+	t.Helper()
+	const variable = "KEYFILES_TEST_ALONE"
+	if os.Getenv(variable) == t.Name() {
+		return true
+	}
+	self, err := os.Executable()
+	must(t, err)
+	cmd := exec.CommandContext(t.Context(), self, "-test.v", "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), variable+"="+t.Name())
+	if output, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(output), "--- PASS: "+t.Name()) {
+		t.Errorf("in its own process: %v\n%s", err, output)
+	}
+	return false
+}
+
+// limitFileSize makes writes of larger files fail, as on a full disk. It needs inOwnProcess, because the limit would also apply to
+// the log that a test binary writes for go test.
 func limitFileSize(t *testing.T, size uint64) (lift func()) {
 	t.Helper()
 	var limit syscall.Rlimit
@@ -399,16 +463,19 @@ func limitFileSize(t *testing.T, size uint64) (lift func()) {
 }
 
 func TestAFailedRepairOfADeletedDirectoryIsRepeated(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	dir := filepath.Join(t.TempDir(), "files")
 	d := open(t, dir)
 	large := "a=" + strings.Repeat("x", 2<<20)
 	write(t, d, 7, large)
 	must(t, os.RemoveAll(dir))
 	lift := limitFileSize(t, 1<<20)
-	_, first := d.Repair()
-	_, second := d.Repair()
+	_, first := d.Repair(later())
+	_, second := d.Repair(later())
 	lift()
-	if repaired, err := d.Repair(); first == nil || second == nil || !repaired || err != nil {
+	if repaired, err := d.Repair(later()); first == nil || second == nil || !repaired || err != nil {
 		t.Fatalf("on the full disk: %v and %v; afterwards: repaired %t, %v", first, second, repaired, err)
 	}
 	wantFiles(t, dir, large)
@@ -419,6 +486,9 @@ func TestAFailedRepairOfADeletedDirectoryIsRepeated(t *testing.T) {
 }
 
 func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
 	dir := t.TempDir()
 	d := open(t, dir)
 	write(t, d, 1, "a=1", "b=1")

@@ -7,17 +7,31 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"time"
 )
 
 // Repair compares the directory with the files that were last written, and restores those that another program has edited or
-// deleted. It reports whether it has changed any.
-func (d *Dir) Repair() (repaired bool, err error) {
+// deleted. It reports whether it has changed any. It reads the files only if their metadata has changed since it last found them intact.
+func (d *Dir) Repair(now time.Time) (repaired bool, err error) {
 	if !d.Written() {
 		return false, nil
 	}
 	if err := d.reopenIfGone(); err != nil {
 		return false, err
 	}
+	sum := d.metadataSum(now) // before the files are read, so that an edit during the comparison causes another one
+	if sum != 0 && sum == d.current.intactSum {
+		return false, nil
+	}
+	repaired, err = d.compareAndRestore()
+	if err == nil && !repaired {
+		d.current.intactSum = sum
+	}
+	return repaired, err
+}
+
+// compareAndRestore reads every link and file.
+func (d *Dir) compareAndRestore() (repaired bool, err error) {
 	if err := d.setAsideForeignLinks(); err != nil {
 		return false, err
 	}

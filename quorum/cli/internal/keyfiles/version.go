@@ -24,6 +24,8 @@ type version struct {
 	damaged bool
 	// unlisted is set if not even the paths are known, so that strays cannot be told from outdated files.
 	unlisted bool
+	// intactSum is the Dir.metadataSum with which Repair last found nothing to do, or 0.
+	intactSum uint64
 }
 
 // contents has the data of files by path.
