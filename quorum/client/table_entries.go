@@ -26,11 +26,14 @@ type packedEntry struct {
 	omitted bool // data has the size and checksum of the value in its place
 }
 
+// pack copies the record, so that an entry does not keep the whole response in memory.
 func pack(r record.Record) packedEntry {
-	var numbers [16]byte
-	binary.BigEndian.PutUint64(numbers[:], uint64(r.Offset))
-	binary.BigEndian.PutUint64(numbers[8:], uint64(r.Timestamp))
-	return packedEntry{data: string(r.Key) + string(numbers[:]) + string(r.Value), keySize: int32(len(r.Key))}
+	data := make([]byte, 0, len(r.Key)+16+len(r.Value))
+	data = append(data, r.Key...)
+	data = binary.BigEndian.AppendUint64(data, uint64(r.Offset))
+	data = binary.BigEndian.AppendUint64(data, uint64(r.Timestamp))
+	data = append(data, r.Value...)
+	return packedEntry{data: unsafe.String(unsafe.SliceData(data), len(data)), keySize: int32(len(r.Key))}
 }
 
 func packOmitted(r record.Record) packedEntry {

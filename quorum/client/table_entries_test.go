@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"testing"
@@ -17,6 +18,18 @@ func TestAppendingToAValueDoesNotChangeTheTable(t *testing.T) {
 		if cap(e.Value) != len(e.Value) {
 			t.Errorf("the value %q has the capacity %d", value, cap(e.Value))
 		}
+	}
+}
+
+func TestAnEntryIsOneCopyOfItsRecord(t *testing.T) {
+	response := bytes.Repeat([]byte("x"), 200)
+	var p packedEntry
+	if got := testing.AllocsPerRun(100, func() { p = pack(record.Record{Key: response[:100], Value: response[100:]}) }); got != 1 {
+		t.Errorf("%v allocations, want 1", got)
+	}
+	clear(response)
+	if e := p.unpack(); e.Key[0] != 'x' || e.Value[0] != 'x' {
+		t.Errorf("the entry shares its memory with the response: %+v", e)
 	}
 }
 

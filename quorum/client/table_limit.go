@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
@@ -61,6 +63,8 @@ type budget struct {
 
 	survey    *survey // while it is set, the working entries are empty
 	survivors survivors
+
+	hint btree.PathHint // where the last key was set; the next one is often its neighbor
 }
 
 // reset begins a load that will reach an offset.
@@ -114,7 +118,7 @@ func (b *budget) set(working *entries, r record.Record) (packedEntry, bool) {
 }
 
 func (b *budget) replace(working *entries, p packedEntry) {
-	if old, existed := working.Set(p); existed {
+	if old, existed := working.SetHint(p, &b.hint); existed {
 		b.count(old, -1)
 	}
 	b.count(p, 1)
