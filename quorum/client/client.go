@@ -39,7 +39,7 @@ type Client struct {
 	// CA. It must be safe for concurrent use. If it returns nil, Security applies. Load sets it.
 	GetSecurity func() *Security
 	// Bootstrap lists the CLIENT addresses that OpenLog and OpenTable use if they are given none. Load
-	// sets it.
+	// sets it. Empty addresses are ignored.
 	Bootstrap []string
 	// Rack is the client's zone. The leader prefers to redirect the client's reads to a member in that
 	// zone.
@@ -80,13 +80,6 @@ func (c *Client) checkRack() error {
 		return fmt.Errorf("the client's Rack (client.rack) has %d bytes, but at most %d are allowed", len(c.Rack), wire.MaxString)
 	}
 	return nil
-}
-
-func (c *Client) servers(bootstrap []string) []string {
-	if len(bootstrap) > 0 {
-		return bootstrap
-	}
-	return c.Bootstrap
 }
 
 // conn is one connection to a member, for one request at a time.

@@ -187,7 +187,9 @@ func TestDescribeQuorumSaysWhy(t *testing.T) {
 		ctx, cancel = context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		_, err = newClient(t).DescribeQuorum(ctx, []string{m.address})
-		if want := "no leader was found: " + m.address + " says that node 2 leads: " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
+		want := "no leader was found: " + m.address + " says that node 2 leads: " + nothing + ": connect: connection refused" +
+			" (a member advertises this address; if that member is running, check the network and its advertised.listeners)"
+		if err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 

@@ -105,6 +105,10 @@ const hedgeAfter = 250 * time.Millisecond
 // quorum. If an attempt is slow, view starts the next one, because the first may be stuck on a silent
 // member. It keeps the slow attempt running too, because the network may just be slow.
 func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
+	bootstrap, err := withoutEmpty(bootstrap)
+	if err != nil {
+		return nil, err
+	}
 	type result struct {
 		server int
 		view   *view
@@ -134,7 +138,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 				turn++
 			}
 			go func(server int) {
-				v, soon, err := c.viewBy(ctx, bootstrap[server])
+				v, soon, err := c.viewBy(ctx, bootstrap[server], bootstrap)
 				results <- result{server, v, soon, err}
 			}(turn % len(bootstrap))
 			running++
@@ -170,7 +174,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 
 // viewBy asks one member for the leader's address, and then queries the leader. It returns true with
 // an error that may come from an election in progress, so that a retry may succeed soon.
-func (c *Client) viewBy(ctx context.Context, address string) (v *view, soon bool, err error) {
+func (c *Client) viewBy(ctx context.Context, address string, bootstrap []string) (v *view, soon bool, err error) {
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string
 	var leaderID int32
@@ -197,7 +201,7 @@ func (c *Client) viewBy(ctx context.Context, address string) (v *view, soon bool
 		return err
 	})
 	if _, answered := errors.AsType[*Error](err); err != nil && !answered && v.leader != address {
-		err = fmt.Errorf("%s says that node %d leads: %w", address, leaderID, err)
+		err = fmt.Errorf("%s says that node %d leads: %w", address, leaderID, withSource(err, v.leader, bootstrap))
 	}
 	if err != nil {
 		return nil, true, err

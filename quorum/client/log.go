@@ -69,7 +69,10 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	if err := c.checkRack(); err != nil {
 		return nil, err
 	}
-	bootstrap = c.servers(bootstrap)
+	bootstrap, err := c.servers(bootstrap)
+	if err != nil {
+		return nil, err
+	}
 	q := newRequester(c.newSession(bootstrap))
 	l := &Log{
 		requester: q, from: from, monitor: q.monitor, order: &appendOrder{},
@@ -95,7 +98,6 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
 		kgo.Dialer(q.dialForKgo),
 	}
-	var err error
 	if l.kafka, err = kgo.NewClient(options...); err != nil {
 		q.close()
 		return nil, err

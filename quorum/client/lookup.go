@@ -40,10 +40,7 @@ type question struct {
 	err     error // nil: the member has named a leader
 }
 
-var (
-	errKnowsNoLeader = errors.New("knows no leader")
-	errNoBootstrap   = errors.New("there is no bootstrap server")
-)
+var errKnowsNoLeader = errors.New("knows no leader")
 
 // leader returns the known topology, or else the result of a lookup. While members are silent, it waits for them.
 func (s *session) leader(ctx context.Context, closed <-chan struct{}) (topology, error) {

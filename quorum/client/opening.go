@@ -138,7 +138,7 @@ func (s *session) markOverdue(m *member, o *opening, accepted bool) {
 // recordFailure keeps the failure of a connection as a possible reason for a timeout, if a call is waiting for that connection.
 func (s *session) recordFailure(m *member, err error) {
 	if m.awaitedFor(forLookup, forLeader, forMove, forKgo) {
-		s.trouble.unreachable(m.address, err, s.known.leader)
+		s.trouble.unreachable(m.address, withSource(err, m.address, s.bootstrap), s.known.leader)
 	}
 }
 

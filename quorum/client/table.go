@@ -116,8 +116,12 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	if err := c.checkRack(); err != nil {
 		return nil, err
 	}
+	bootstrap, err := c.servers(bootstrap)
+	if err != nil {
+		return nil, fmt.Errorf("load the table: %w", err)
+	}
 	t := &Table{
-		options: o, requester: newRequester(c.sharedSession(c.servers(bootstrap))),
+		options: o, requester: newRequester(c.sharedSession(bootstrap)),
 		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
 	}
 	t.ends <- sharedEnd{}
@@ -149,7 +153,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 // waitsAfter reports whether OpenTable goes on after its first search for the leader has failed.
 func (t *Table) waitsAfter(err error) bool {
 	_, malformed := errors.AsType[*net.AddrError](err)
-	mayStartLater := !permanent(err) && !malformed && !errors.Is(err, errNoBootstrap)
+	mayStartLater := !permanent(err) && !malformed
 	return (t.options.KeepTrying && mayStartLater) || t.requester.session.mayFindLeader(err)
 }
 

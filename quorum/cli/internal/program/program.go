@@ -141,15 +141,19 @@ func PrintJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// Servers reads a list of HOST:PORT flags.
+// Servers reads a list of HOST:PORT flags, and drops empty entries.
 func Servers(flag string, values []string) ([]string, error) {
 	var out []string
 	for _, v := range values {
 		for a := range strings.SplitSeq(v, ",") {
-			if host, port, err := config.ParseHostPort(strings.TrimSpace(a)); err != nil || host == "" || port == 0 {
+			a = strings.TrimSpace(a)
+			if a == "" {
+				continue
+			}
+			if host, port, err := config.ParseHostPort(a); err != nil || host == "" || port == 0 {
 				return nil, fmt.Errorf("--%s %q: expected HOST:PORT,…", flag, a)
 			}
-			out = append(out, strings.TrimSpace(a))
+			out = append(out, a)
 		}
 	}
 	if len(out) == 0 {
