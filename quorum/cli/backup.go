@@ -53,7 +53,7 @@ func newBackupRun(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run URL --bootstrap-controller HOST:PORT",
 		Short: "Copy a quorum's committed records to a directory or to S3",
-		Long: `Follow a quorum as an observer, and copy its committed records and consumer groups to URL until SIGINT or SIGTERM.
+		Long: `Follow a quorum as an observer, and copy its committed records and consumer groups to URL until SIGINT, SIGTERM or SIGHUP.
 The backup regularly restores what it has stored and compares it. Only then does it delete what is older than --retention.
 Problems with the quorum or the store do not end the command: it logs them, reports them on --health, and retries.
 
@@ -162,6 +162,7 @@ func (r *backupRun) run(cmd *cobra.Command) (err error) {
 		}
 		defer o.Health.Close()
 	}
+	defer e.LogSignal(cmd.Context(), o.Log)()
 	return backup.Run(cmd.Context(), o)
 }
 

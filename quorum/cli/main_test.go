@@ -77,8 +77,8 @@ func TestDevCleansUp(t *testing.T) {
 			if err := cmd.Process.Signal(sig); err != nil {
 				t.Fatal(err)
 			}
-			if code := ends(t, cmd); code != 0 {
-				t.Errorf("exit code %d: %s", code, cmd.Stderr)
+			if code := ends(t, cmd); code != 0 || !strings.Contains(cmd.Stderr.(*bytes.Buffer).String(), "signal="+sig.String()) {
+				t.Errorf("exit code %d, want 0 and the signal in the log: %s", code, cmd.Stderr)
 			}
 			tmp := strings.TrimPrefix(cmd.Env[len(cmd.Env)-1], "TMPDIR=")
 			if left, err := filepath.Glob(filepath.Join(tmp, "*")); err != nil || len(left) > 0 {

@@ -24,7 +24,7 @@ func newRun(env *Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run --config FILE",
 		Short: "Run one member of a quorum",
-		Long: `Run one member of a quorum until SIGINT or SIGTERM. A leader hands off its leadership before it stops.
+		Long: `Run one member of a quorum until SIGINT, SIGTERM or SIGHUP. A leader hands off its leadership before it stops.
 
 The directory must be formatted (quorum format), unless the file sets cluster.id: then an empty directory joins that quorum as
 an observer. A voter listed in controller.quorum.voters first checks with the other voters that it is really new, because its
@@ -71,6 +71,7 @@ func runMember(ctx context.Context, env *Env, file, access, level, format string
 	if err != nil {
 		return &server.Fatal{Token: server.ConfigInvalid, Message: err.Error(), Err: err}
 	}
+	defer env.LogSignal(ctx, log)()
 	if access == "" {
 		access, _ = env.LookupEnv("QUORUM_ACCESS_FILE")
 	}
@@ -86,6 +87,8 @@ func runMember(ctx context.Context, env *Env, file, access, level, format string
 
 		AccessFile: filepath.ToSlash(access),
 		RackFile:   filepath.ToSlash(rack),
+
+		LogSecurity: true,
 	})
 	// NOT_FORMATTED normally advises to format the directory. After an interrupted restore, that would
 	// start an empty quorum, so replace the advice.

@@ -42,7 +42,7 @@ func openTerminal(t *testing.T, typed string) (terminal *os.File, shown func() s
 }
 
 // No command has to remember to escape its output.
-func TestControlCharactersReachPipesButNoTerminal(t *testing.T) {
+func TestControlCharactersReachOnlyAPipeOnStandardOutput(t *testing.T) {
 	const name, escaped = "a\x1b[2J\u009b\u202e", `a\u001b[2J\u009b\u202e`
 	dir := filepath.Join(t.TempDir(), name)
 	config := filepath.Join(t.TempDir(), "quorum.properties")
@@ -53,6 +53,7 @@ func TestControlCharactersReachPipesButNoTerminal(t *testing.T) {
 	if format := process(t, "format", "--config", config, "--cluster-id", "CLU5TERidAAAAAAAAAAAAA", "--standalone"); format.Run() != nil {
 		t.Fatalf("format: %s", format.Stderr)
 	}
+	inPipe := map[string]string{"standard output": name, "standard error": escaped}
 	for stream, arg := range map[string]string{"standard output": dir, "standard error": dir + "/missing"} {
 		terminal, shown := openTerminal(t, "")
 		cmd := process(t, "verify", arg)
@@ -63,7 +64,7 @@ func TestControlCharactersReachPipesButNoTerminal(t *testing.T) {
 		}
 		cmd = process(t, "verify", arg)
 		cmd.Stderr = nil
-		if got, _ := cmd.CombinedOutput(); !strings.Contains(string(got), name) {
+		if got, _ := cmd.CombinedOutput(); !strings.Contains(string(got), inPipe[stream]) {
 			t.Errorf("%s in a pipe: %q", stream, got)
 		}
 	}

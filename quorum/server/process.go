@@ -95,6 +95,9 @@ func (p *process) run(ctx context.Context) error {
 		l.Abandon()
 		return &Fatal{ConfigInvalid, err.Error(), err}
 	}
+	if p.LogSecurity {
+		p.access.LogStart()
+	}
 	return p.serve(ctx, l, listeners)
 }
 

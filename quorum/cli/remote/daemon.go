@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
-// This file has what sync and apply --watch share, which both keep running.
+// This file has what the commands share that keep running, such as sync and apply --watch.
 
 func (r *remote) logger(form program.Output, level slog.Level) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}

@@ -67,6 +67,7 @@ func newSync(e *Env) *cobra.Command {
 			return err
 		}
 		e.IgnoreSIGPIPE()
+		defer e.LogSignal(cmd.Context(), o.Log)()
 		filesync.Run(cmd.Context(), o, listener)
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ because it was disconnected or its output was blocked for long, it prints the di
 }
 
 func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlags, o program.Output) error {
+	defer e.LogSignal(ctx, r.logger(o, slog.LevelInfo))()
 	ctx, stop := e.EndWithOutput(ctx)
 	defer stop()
 	t, err := r.openTable(ctx, prefix)

@@ -2,10 +2,13 @@ package program
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -23,7 +26,7 @@ func MainOf(root func(*Env) *cobra.Command) int {
 	defer stop()
 	env := Env{
 		Called: called(os.Args[0]), Args: os.Args[1:], LookupEnv: os.LookupEnv, FS: vfs.OS,
-		Stdin: os.Stdin, Stdout: protectTerminal(os.Stdout), Stderr: protectTerminal(os.Stderr),
+		Stdin: os.Stdin, Stdout: protectTerminal(os.Stdout), Stderr: protect(os.Stderr),
 		Listen: (&net.ListenConfig{}).Listen, Dial: new(transport.Dialer).Dial,
 		OutliveReaders: func() { signal.Ignore(syscall.SIGPIPE) },
 	}
@@ -68,6 +71,22 @@ func withSignals(parent context.Context) (context.Context, context.CancelFunc) {
 		signal.Stop(got)
 	}()
 	return ctx, func() { cancel(nil) }
+}
+
+// LogSignal logs the signal that ends ctx, as soon as it arrives. It is for commands that run until a signal and then exit with 0,
+// so that no error names the cause. Call finish before the command returns.
+func (e *Env) LogSignal(ctx context.Context, log *slog.Logger) (finish func()) {
+	report := sync.OnceFunc(func() {
+		if by, ok := errors.AsType[interrupted](context.Cause(ctx)); ok {
+			e.IgnoreSIGPIPE() // the same signal may have ended the reader of the log, which must not change the exit code
+			log.Info("Received a signal to stop", "signal", by.signal.String())
+		}
+	})
+	stop := context.AfterFunc(ctx, report)
+	return func() {
+		stop()
+		report()
+	}
 }
 
 func (e *Env) IgnoreSIGPIPE() {

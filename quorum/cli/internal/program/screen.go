@@ -11,17 +11,20 @@ import (
 	"golang.org/x/term"
 )
 
-// protectTerminal returns f, unless that is a terminal. It then returns a writer that replaces each character which could
-// change the terminal's state, or hide or reorder text, by an escape sequence such as \u202e. JSON stays valid. MainOf applies it
-// to both output streams, so commands print users' text as it is.
+// protect returns a writer that replaces each character which could change a terminal's state, or hide or reorder text, by an
+// escape sequence such as \u202e. JSON stays valid. MainOf applies it to standard error even if that is a file, which a user
+// will later print. Commands therefore write the text of users and servers as it is.
+func protect(f *os.File) io.Writer { return &screen{out: f} }
+
+// protectTerminal is protect for standard output, whose data must reach a file or a pipe unchanged.
 func protectTerminal(f *os.File) io.Writer {
 	if !IsTerminal(f) {
 		return f
 	}
-	return &screen{out: f}
+	return protect(f)
 }
 
-// unprotected returns the stream behind the result of protectTerminal.
+// unprotected returns the stream behind the result of protect.
 func unprotected(w io.Writer) io.Writer {
 	if s, ok := w.(*screen); ok {
 		return s.out

@@ -59,6 +59,17 @@ func (ctl *Control) Load() error {
 	return nil
 }
 
+// LogStart logs whether the member starts with TLS.
+func (ctl *Control) LogStart() {
+	loaded := ctl.files.Load()
+	if loaded == nil {
+		ctl.Log.Warn("Started without TLS, so every client has full access; to turn it on, pass --access-file, or set spec.security on Kubernetes")
+		return
+	}
+	plainClients := loaded.PlainClients || loaded.Step != identity.StepTLS
+	ctl.Log.Info("Started with TLS", "file", ctl.File, "step", string(loaded.Step), "plainClients", plainClients)
+}
+
 // RequireCluster checks that the member's certificate is one of the cluster in the data directory, and requires the same of
 // later certificates. It must be called before Watch.
 func (ctl *Control) RequireCluster(id string) error {
