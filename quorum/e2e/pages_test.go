@@ -4,11 +4,15 @@ package e2e
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
@@ -20,15 +24,23 @@ func TestPageStandaloneWithTLS(t *testing.T) {
 		return
 	}
 	s := newSite(t)
+	// The machines reboot after the migration, with a new member, with a backup, and after the restore.
+	rebootBefore := []string{"scp quorum.env q-3:", "quorum voter remove", ">good-time", "quorum recover"}
 	for _, b := range blocksOf(t, "standalone.md", "") {
-		if b.section == "Change the voters" && !s.checked {
-			s.wantAnonymousRead("the listener requires TLS") // the restore would hide a migration that has not finished
+		if len(rebootBefore) > 0 && strings.Contains(b.script, rebootBefore[0]) {
+			rebootBefore = rebootBefore[1:]
+			for _, member := range s.reboot() {
+				s.wantAnonymousRead(member, "the listener requires TLS")
+			}
 		}
 		if !strings.HasSuffix(b.place(), ", without TLS") {
 			s.follow(b)
 		}
 	}
-	s.wantAnonymousRead("the listener requires TLS")
+	s.wantAnonymousRead("q-0", "the listener requires TLS")
+	if len(rebootBefore) > 0 {
+		t.Errorf("no block of the page has %q", rebootBefore[0])
+	}
 }
 
 func TestPageStandaloneWithoutTLS(t *testing.T) {
@@ -41,8 +53,26 @@ func TestPageStandaloneWithoutTLS(t *testing.T) {
 			s.follow(b)
 		}
 	}
-	s.wantAnonymousRead("hello")
+	s.wantAnonymousRead("q-0", "hello")
 	s.terminals["workstation"].paste(t, "{ quorum handoff 2>&1 || true; } | grep 'run this command on q-0'\n")
+}
+
+func TestPageStandaloneUnit(t *testing.T) {
+	need.Program(t, "systemd-analyze")
+	page, err := os.ReadFile("../../docs/standalone.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, unit, _ := strings.Cut(string(page), "```ini\n")
+	unit, _, _ = strings.Cut(unit, "```")
+	file := filepath.Join(t.TempDir(), "quorum.service")
+	if err := os.WriteFile(file, []byte(strings.ReplaceAll(unit, "/usr/local/bin/quorum", binary)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	// An unknown key causes only a warning, which names the unit.
+	if output, err := exec.Command("systemd-analyze", "verify", file).CombinedOutput(); err != nil || strings.Contains(string(output), "quorum.service") {
+		t.Errorf("systemd-analyze verify: %v\n%s", err, output)
+	}
 }
 
 // The recipes use fixed ports, so they also run in a network namespace.
@@ -82,10 +112,15 @@ type site struct {
 	t         *testing.T
 	terminals map[string]*terminal
 	printed   map[string]string // the last output of each terminal
-	checked   bool              // wantAnonymousRead has run
+	root      string
+	launchers map[string][]string // by machine
 }
 
-const secondTerminal = "second terminal"
+const (
+	secondTerminal = "second terminal"
+	// containerHost is the test's own network namespace, which cannot resolve the names of the machines.
+	containerHost = "container's host"
+)
 
 // siteSetup is pasted into each terminal first. The page uses ssh and scp only to create and copy files in the home directories.
 const siteSetup = `hostname "$machine"
@@ -98,10 +133,9 @@ scp() { local to=${*: -1}; cp "${@:1:$#-1}" "$site/${to%%:*}/home/${to#*:}"; }
 
 func newSite(t *testing.T) *site {
 	need.Program(t, "curl")
-	s := &site{t: t, terminals: map[string]*terminal{}, printed: map[string]string{}}
 	root := t.TempDir()
+	s := &site{t: t, terminals: map[string]*terminal{}, printed: map[string]string{}, root: root, launchers: map[string][]string{}}
 	hosts := "127.0.0.1 localhost\n"
-	launchers := map[string][]string{}
 	for i, name := range []string{"q-0", "q-1", "q-2", "q-3", "dev", "workstation"} {
 		h, err := netlab.NewHost(t.Context(), i)
 		if err != nil {
@@ -109,7 +143,10 @@ func newSite(t *testing.T) *site {
 		}
 		t.Cleanup(h.Close)
 		hosts += h.IP + " " + name + "\n"
-		launchers[name] = h.Command()
+		s.launchers[name] = h.Command()
+		if name == "dev" {
+			publishPort(t, h.IP, "29092")
+		}
 		for _, dir := range []string{"mnt", name + "/home", name + "/lib/quorum"} {
 			if err := os.MkdirAll(filepath.Join(root, dir), 0o700); err != nil {
 				t.Fatal(err)
@@ -119,15 +156,76 @@ func newSite(t *testing.T) *site {
 	if err := os.WriteFile(filepath.Join(root, "hosts"), []byte(hosts), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	open := func(name, machine string) {
-		s.terminals[name] = openTerminal(t, name, filepath.Join(root, machine, "home"), launchers[machine]...)
-		s.terminals[name].paste(t, fmt.Sprintf("site=%q machine=%s\n%s", root, machine, siteSetup))
+	for machine := range s.launchers {
+		s.open(machine, machine)
 	}
-	for machine := range launchers {
-		open(machine, machine)
-	}
-	open(secondTerminal, "workstation")
+	s.open(secondTerminal, "workstation")
+	s.terminals[containerHost] = openTerminal(t, "host", t.TempDir())
 	return s
+}
+
+// open starts a new shell, whose environment has only HOME, PATH and TMPDIR.
+func (s *site) open(name, machine string) {
+	s.terminals[name] = openTerminal(s.t, name, filepath.Join(s.root, machine, "home"), s.launchers[machine]...)
+	s.terminals[name].paste(s.t, fmt.Sprintf("site=%q machine=%s\n%s", s.root, machine, siteSetup))
+}
+
+// reboot ends the shells of the workstation and the running members, which kills their jobs. It starts the same jobs from new
+// shells, waits until they work, and returns the members.
+func (s *site) reboot() []string {
+	s.t.Helper()
+	hasJob := func(machine string) bool { return s.terminals[machine].paste(s.t, "jobs -rp\n") != "" }
+	members := slices.DeleteFunc([]string{"q-0", "q-1", "q-2", "q-3"}, func(machine string) bool { return !hasJob(machine) })
+	if len(members) < 3 {
+		s.t.Fatalf("only %q run a member", members)
+	}
+	hadBackup := hasJob("workstation")
+	for _, machine := range append([]string{"workstation"}, members...) {
+		s.terminals[machine].close(s.t)
+		s.open(machine, machine)
+		s.terminals[machine].paste(s.t, ". ./quorum.env\n")
+	}
+	for _, script := range []string{"rm quorum.log; start\n", "ready\ngrep 'Started with TLS.*plainClients=false' quorum.log\n"} {
+		for _, machine := range members {
+			s.terminals[machine].paste(s.t, script)
+		}
+	}
+	if hadBackup {
+		s.terminals["workstation"].paste(s.t, "rm backup.log; start_backup\nuntil grep -s 'Stored the base' backup.log; do sleep 1; done\n")
+	}
+	return members
+}
+
+// publishPort forwards a port on loopback to the same port of a machine, as a container runtime does.
+func publishPort(t *testing.T, ip, port string) {
+	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		listener.Close()
+		running.Wait()
+	})
+	forward := func(to, from net.Conn) {
+		defer to.Close()
+		_, _ = io.Copy(to, from)
+	}
+	running.Go(func() {
+		for {
+			outside, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			inside, err := net.Dial("tcp", net.JoinHostPort(ip, port))
+			if err != nil {
+				outside.Close()
+				continue
+			}
+			running.Go(func() { forward(inside, outside) })
+			running.Go(func() { forward(outside, inside) })
+		}
+	})
 }
 
 var (
@@ -143,10 +241,12 @@ func (s *site) follow(b block) {
 	switch place := b.place(); {
 	case strings.Contains(place, secondTerminal):
 		names = []string{secondTerminal}
+	case strings.Contains(place, containerHost):
+		names = []string{containerHost}
 	case strings.Contains(place, "the leader's machine"):
 		names = []string{"q-" + leaderID.FindStringSubmatch(s.printed["workstation"])[1]}
 	case strings.Contains(place, "each remaining machine"):
-		names = []string{"q-2", "q-1", "q-0"} // q-0 leads and stops last, so it has the best log
+		names = []string{"q-2", "q-1", "q-0"} // q-0 stops last, so it has all keys
 	case strings.Contains(place, "the best log"):
 		names = []string{"q-0"}
 		b.script = strings.Replace(b.script, "--accept ID", acceptedID.FindString(s.printed["q-0"]), 1)
@@ -160,10 +260,9 @@ func (s *site) follow(b block) {
 }
 
 // wantAnonymousRead reads the page's key without credentials.
-func (s *site) wantAnonymousRead(want string) {
+func (s *site) wantAnonymousRead(member, want string) {
 	s.t.Helper()
-	s.checked = true
-	if got := s.terminals[secondTerminal].paste(s.t, "quorum get app/greeting --bootstrap-server q-0:9092 || true\n"); !strings.Contains(got, want) {
-		s.t.Errorf("a read without credentials prints %q, want %q", got, want)
+	if got := s.terminals[secondTerminal].paste(s.t, "quorum get app/greeting --bootstrap-server "+member+":9092 || true\n"); !strings.Contains(got, want) {
+		s.t.Errorf("a read without credentials at %s prints %q, want %q", member, got, want)
 	}
 }

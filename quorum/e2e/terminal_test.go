@@ -50,6 +50,7 @@ func blocksOf(t *testing.T, name, until string) []block {
 			blocks = append(blocks, block{section: headings[len(headings)-1][1], script: text})
 		case "text":
 			blocks[len(blocks)-1].output += text
+		case "ini": // see TestPageStandaloneUnit
 		default:
 			t.Fatalf("%s has a block that the test would not use:\n%s", name, text)
 		}
@@ -83,6 +84,15 @@ func openTerminal(t *testing.T, name, home string, launcher ...string) *terminal
 	}
 	term.shell = runner.Start(t, filepath.Join(term.dir, name+".log"), cmd)
 	return term
+}
+
+// close ends the shell, and with it all its jobs.
+func (term *terminal) close(t *testing.T) {
+	t.Helper()
+	if _, err := io.WriteString(term.input, "exit\n"); err != nil {
+		t.Fatal(err)
+	}
+	<-term.shell.Done
 }
 
 // paste runs a script, and returns its output. The test fails if one of its commands does.
