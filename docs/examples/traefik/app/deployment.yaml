@@ -27,7 +27,7 @@ spec:
         startupProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1, failureThreshold: 600}
         volumeMounts: [{name: files, mountPath: /files}, {name: orders, mountPath: /etc/orders}]
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
-        resources: {requests: {cpu: 100m, memory: 64Mi}}
+        resources: {requests: {cpu: 10m, memory: 32Mi}}
       containers:
       - name: traefik
         image: traefik:v3.7
