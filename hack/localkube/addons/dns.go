@@ -22,8 +22,13 @@ const (
 
 // dnsServer answers address queries for the cluster's zone, over UDP and TCP.
 type dnsServer struct {
-	address  string
-	services services
+	address string
+	names   names
+}
+
+// names resolves the names of the zone. A name that does not exist has no addresses.
+type names interface {
+	addresses(ctx context.Context, name string) ([]netip.Addr, error)
 }
 
 // Start serves until ctx ends. The manager calls it once the cache of Services has synced.
@@ -116,7 +121,7 @@ func (d *dnsServer) answer(ctx context.Context, packed []byte, limit int) []byte
 	var addresses []netip.Addr
 	if name := strings.ToLower(question.Name.String()); !strings.HasSuffix(name, "."+zone) {
 		header.RCode = dnsmessage.RCodeRefused // there is no upstream server, because the cluster's network is isolated
-	} else if addresses, err = d.services.addresses(ctx, name); err != nil {
+	} else if addresses, err = d.names.addresses(ctx, name); err != nil {
 		header.RCode = dnsmessage.RCodeServerFailure
 	} else if len(addresses) == 0 {
 		header.RCode = dnsmessage.RCodeNameError

@@ -65,7 +65,7 @@ func resolver(t *testing.T, of cluster) *net.Resolver {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- (&dnsServer{address: address, services: services{of}}).Start(ctx) }()
+	go func() { ended <- (&dnsServer{address: address, names: services{of}}).Start(ctx) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {

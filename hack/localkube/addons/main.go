@@ -15,23 +15,31 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 )
 
+// uncachedAddress is a second DNS server that never caches, so that a test can compare clients with and without a cache.
+const uncachedAddress = "127.0.0.1:53"
+
 func main() {
-	address := flag.String("dns", ":53", "`ADDRESS` of the DNS server")
+	address := flag.String("dns", "10.244.0.1:53", "`ADDRESS` of the DNS server")
+	cacheFile := flag.String("dns-cache", "", "the DNS server caches its answers while this `FILE` exists")
 	folder := flag.String("volumes", "", "the `DIRECTORY` that gets a subdirectory for each volume")
 	flag.Parse()
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil)))
-	if err := run(*address, *folder); err != nil {
+	if err := run(*address, *cacheFile, *folder); err != nil {
 		fmt.Fprintln(os.Stderr, "addons:", err)
 		os.Exit(1)
 	}
 }
 
-func run(address, folder string) error {
+func run(address, cacheFile, folder string) error {
 	mgr, err := ctrl.NewManager(ctrl.GetConfigOrDie(), ctrl.Options{Metrics: metricsserver.Options{BindAddress: "0"}})
 	if err != nil {
 		return err
 	}
-	if err := mgr.Add(&dnsServer{address: address, services: services{mgr.GetClient()}}); err != nil {
+	current := services{mgr.GetClient()}
+	if err := mgr.Add(&dnsServer{address: address, names: newCache(current, cacheFile)}); err != nil {
+		return err
+	}
+	if err := mgr.Add(&dnsServer{address: uncachedAddress, names: current}); err != nil {
 		return err
 	}
 	if err := addVolumes(mgr, folder); err != nil {
