@@ -20,10 +20,11 @@ import (
 	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// TestFleet is the operator's main job under hard conditions: a rolling update with default settings and TLS, while every
+// TestFleet is the operator's main job under hard conditions: a rolling update with default settings, TLS and a DNS cache, while every
 // member has a CPU limit of 100m and a fleet of readers is connected.
 func TestFleet(t *testing.T) {
 	onPods(t, func(s *suite) {
+		s.cacheDNS()
 		s.step("install the operator", s.Install)
 		s.step("the quorum forms, with a CPU limit of 100m", s.formThrottled)
 		s.step("roll: a new image, under 500 readers", s.rollUnderFleet)

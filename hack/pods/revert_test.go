@@ -187,7 +187,7 @@ func (s *suite) awaitStatus(ctx context.Context, what string, matches func(*v1al
 func (s *suite) evict(ctx context.Context, name string) error {
 	s.Printf("   evict %s", name)
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name}}
-	return s.Wait(ctx, time.Minute, func(ctx context.Context) (string, error) {
+	return s.Wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) { // with -dns-cache, each restart closes the PDB again
 		err := s.Kube.SubResource("eviction").Create(ctx, pod, &policyv1.Eviction{})
 		if apierrors.IsTooManyRequests(err) {
 			return "the PDB to allow the eviction", nil

@@ -22,7 +22,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
-var keep = flag.Bool("keep", false, "leave the cluster running after the test")
+var (
+	keep     = flag.Bool("keep", false, "leave the cluster running after the test")
+	dnsCache = flag.Bool("dns-cache", false, "cache DNS answers in every test, as TestMaintenance does")
+)
 
 // imageVariable holds the target image of rolling updates. It is set only in the process that runs in the cluster's network.
 const imageVariable = "KRAFT_TEST_IMAGE"
@@ -73,10 +76,24 @@ func onPods(t *testing.T, steps func(*suite), needs ...string) {
 		t.Fatal(err)
 	}
 	defer run.Close()
-	steps(&suite{Run: run, t: t})
+	s := &suite{Run: run, t: t}
+	if *dnsCache {
+		s.cacheDNS()
+	}
+	steps(s)
 	if err := run.Summary(t.Name()); err != nil {
 		t.Error(err)
 	}
+}
+
+// cacheDNS turns the cluster's DNS cache on until the test ends. An operator that is installed afterwards has its default --dns-cache-ttl.
+func (s *suite) cacheDNS() {
+	file := clusterPath("dns-cache")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _ = os.Remove(file) }) // it is already gone after a second call
+	s.DNSCached = true
 }
 
 // step runs one step, and ends the test if it fails.

@@ -37,8 +37,9 @@ func (r *Run) Roll(ctx context.Context, patch string, updated func(*corev1.Pod) 
 		return "", err
 	}
 	var after *v1alpha1.MetadataQuorum
-	err = r.Wait(ctx, 5*time.Minute, func(ctx context.Context) (string, error) {
-		if after, err = r.Settled(ctx, 5*time.Minute); err != nil {
+	patience := time.Duration(max(len(old), 5)) * time.Minute
+	err = r.Wait(ctx, patience, func(ctx context.Context) (string, error) {
+		if after, err = r.Settled(ctx, patience); err != nil {
 			return "", err
 		}
 		now, err := r.Members(ctx)
