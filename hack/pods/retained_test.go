@@ -211,7 +211,7 @@ func (s *suite) adopt(ctx context.Context, flags ...string) (string, error) {
 // arguments of kubectl for the last step.
 func (s *suite) makeWayForAdoption(ctx context.Context) ([]string, error) {
 	_, refusal := s.adopt(ctx)
-	commands := regexp.MustCompile(`kubectl (delete [^;]+)`).FindAllStringSubmatch(fmt.Sprint(refusal), -1)
+	commands := regexp.MustCompile(`kubectl ((?:delete|wait) [^;&]+)`).FindAllStringSubmatch(fmt.Sprint(refusal), -1)
 	if len(commands) == 0 {
 		return nil, errors.Join(errors.New("want a refusal that names the next commands"), refusal)
 	}
