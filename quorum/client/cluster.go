@@ -11,8 +11,13 @@ import (
 // that a member of an unrelated quorum has taken over. So a session accepts another cluster ID only from an address that the user
 // has chosen, and only if the known cluster seems to be gone.
 
-// clusterGoneAfter is how long the known cluster must have had no leader. It is several times as long as an election.
-const clusterGoneAfter = 10 * time.Second
+const (
+	// clusterGoneAfter is how long the known cluster must have had no leader. It is several times as long as an election.
+	clusterGoneAfter = 10 * time.Second
+	// unprovenClusterGoneAfter applies while the session knows the cluster only from an observer's Metadata. That observer may have
+	// outlived its voters, and a command must still finish within its default timeout.
+	unprovenClusterGoneAfter = 5 * time.Second
+)
 
 var errOtherCluster = errors.New("belongs to another cluster")
 
@@ -22,12 +27,16 @@ func (s *session) admit(address string, t topology) error {
 		return nil
 	}
 	s.doubt()
-	isGone := time.Since(s.doubtedSince) >= clusterGoneAfter
+	wait := unprovenClusterGoneAfter
+	if s.proven.Load() {
+		wait = clusterGoneAfter
+	}
+	isGone := time.Since(s.doubtedSince) >= wait
 	if isGone && t.leader != "" && slices.Contains(s.bootstrap, address) {
 		return nil
 	}
 	return fmt.Errorf("%w, %q instead of %q; the client follows a new cluster only at a bootstrap address, after %s without a leader",
-		errOtherCluster, t.cluster, s.known.cluster, clusterGoneAfter)
+		errOtherCluster, t.cluster, s.known.cluster, wait)
 }
 
 // provesLeader reports whether the topology from an address shows that its cluster has a leader. A voter forgets a silent leader,

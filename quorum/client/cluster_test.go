@@ -71,7 +71,7 @@ func TestLookupPassesOverAnotherQuorum(t *testing.T) {
 		write(t, table, "owner=ours")
 		time.Sleep(2 * time.Minute)
 		names.mislead(func(string) bool { return true })
-		time.AfterFunc(5*time.Second, func() { names.mislead(func(string) bool { return false }) })
+		time.AfterFunc(8*time.Second, func() { names.mislead(func(string) bool { return false }) })
 		q.Leader().Kill()
 		time.Sleep(100 * time.Millisecond)
 		write(t, table, "k=1")
@@ -101,6 +101,25 @@ func TestOnlyABootstrapAddressIntroducesAnotherQuorum(t *testing.T) {
 
 		names.mislead(func(string) bool { return true })
 		time.Sleep(5 * time.Second) // the table has waited long enough
+		wantContent(t, table, "", "owner=theirs")
+	})
+}
+
+func TestNewClientFollowsARestoreBesideAnOldObserver(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1, Observers: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		names, voter := newStaleNames(t, q), q.Members[0].Address(config.Client)
+		time.Sleep(5 * time.Second)
+		q.Members[0].Kill()
+		names.mislead(func(address string) bool { return address == voter })
+		time.Sleep(20 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // a command's default
+		defer cancel()
+		c := &client.Client{Dial: names.dial, Bootstrap: []string{q.Members[1].Address(config.Client), voter}}
+		table, err := c.OpenTable(ctx, nil, client.TableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
 		wantContent(t, table, "", "owner=theirs")
 	})
 }

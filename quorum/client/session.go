@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,6 +41,7 @@ type session struct {
 	key       sessionKey
 	life      context.Context // ends when the last user has left
 	end       context.CancelFunc
+	proven    atomic.Bool // a voter has named a leader, or a member has responded to a Fetch
 
 	mu      sync.Mutex
 	users   int
@@ -192,6 +194,7 @@ func (s *session) learn(address string, resp *kmsg.MetadataResponse) error {
 		return err
 	}
 	if t.provesLeader(address) {
+		s.proven.Store(true)
 		s.doubtedSince = time.Time{}
 	}
 	s.member(address).relays = t.relays
