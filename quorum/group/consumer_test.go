@@ -239,3 +239,75 @@ func TestEmptyConsumerGroupKeepsItsType(t *testing.T) {
 		t.Errorf("the consumer groups are %+v, want an empty one", l.Groups)
 	}
 }
+
+func (b *fakeLeader) wantOwner(want string) {
+	b.t.Helper()
+	if owner := b.owner(); owner != want {
+		b.t.Errorf("member %q has the partition, want %q", owner, want)
+	}
+}
+
+func TestConsumerCommitsUntilItHasReleasedThePartition(t *testing.T) {
+	b := newBoard(t)
+	old, next := &newer{b: b, id: "old"}, &newer{b: b, id: "next"}
+	assigned := old.join("topic").Epoch
+	next.join("topic")
+	old.beat(ConsumerHeartbeat{Has: new(false)}) // it has not taken up its assignment yet
+	old.beat(ConsumerHeartbeat{Topics: []string{}})
+	b.pass(10 * time.Second)
+	old.beat(ConsumerHeartbeat{Has: new(true)})
+	next.stay()
+	b.wantOwner("old")
+	b.expect(raft.NoError, commitAs(old.id, assigned, 1))
+	old.beat(ConsumerHeartbeat{Has: new(false)})
+	next.stay()
+	b.wantOwner("next")
+	b.expect(StaleMemberEpoch, commitAs(old.id, assigned, 2))
+}
+
+func TestConsumerKeepsThePartitionWhenAnOlderMemberSubscribes(t *testing.T) {
+	b := newBoard(t)
+	older, owner := &newer{b: b, id: "older"}, &newer{b: b, id: "owner"}
+	older.join("other")
+	owner.join("topic")
+	older.beat(ConsumerHeartbeat{Topics: []string{"topic"}})
+	owner.stay()
+	if older.has || !owner.has {
+		t.Errorf("the older member has the partition: %v, and its owner: %v", older.has, owner.has)
+	}
+}
+
+func TestConsumerGetsThePartitionOnlyWhileItIsNotAway(t *testing.T) {
+	b := newBoard(t)
+	first, static, last := &newer{b: b, id: "first"}, &newer{b: b, id: "static", instance: "i"}, &newer{b: b, id: "last"}
+	for _, n := range []*newer{first, static, last} {
+		n.join("topic")
+	}
+	static.beat(ConsumerHeartbeat{Epoch: AwayEpoch})
+	first.beat(ConsumerHeartbeat{Epoch: LeaveEpoch})
+	last.stay()
+	b.wantOwner("last")
+	static.join("topic")
+	last.beat(ConsumerHeartbeat{Epoch: LeaveEpoch})
+	static.stay()
+	b.wantOwner("static")
+}
+
+func TestConsumerGetsItsAssignmentAgainIfItMayHaveMissedIt(t *testing.T) {
+	n := &newer{b: newBoard(t), id: "a"}
+	earlier := n.join("other").Epoch
+	n.beat(ConsumerHeartbeat{Topics: []string{"topic"}})
+	for name, c := range map[string]struct {
+		request ConsumerHeartbeat
+		want    bool
+	}{
+		"an earlier epoch":    {ConsumerHeartbeat{Epoch: earlier}, true},
+		"all fields":          {ConsumerHeartbeat{RebalanceTimeout: time.Minute, Has: new(true)}, true},
+		"only its timeout":    {ConsumerHeartbeat{RebalanceTimeout: time.Minute}, false},
+		"only its partitions": {ConsumerHeartbeat{Has: new(true)}, false},
+	} {
+		if sent := n.beat(c.request).Has != nil; sent != c.want {
+			t.Errorf("after a heartbeat with %s, the assignment is sent: %v, want %v", name, sent, c.want)
+		}
+	}
+}

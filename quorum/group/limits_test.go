@@ -63,3 +63,32 @@ func TestGroupWithoutAnOffsetIsDeletedSoon(t *testing.T) {
 		t.Errorf("%d groups and %d records are left", b.c.Len(), len(b.notes))
 	}
 }
+
+func TestEvictionSparesOffsetsThatMayBeNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		families   int
+		userPrefix string
+		joins      bool
+		idOnly     bool
+	}{
+		"of small families":             {families: 20},
+		"of another user":               {families: 1, userPrefix: "mine-"},
+		"of groups with a member":       {families: 1, joins: true},
+		"of groups that a member joins": {families: 1, joins: true, idOnly: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBoard(t)
+			for i := range maxGroups {
+				r := join("")
+				r.Group, r.WantsMemberIDOnly = fmt.Sprintf("%c-%d", 'a'+i%c.families, i), c.idOnly
+				r.SessionTimeout, r.RebalanceTimeout = maxSession, maxSession
+				b.expect(raft.NoError, Commit{Group: r.Group, Generation: -1})
+				if c.joins {
+					b.ask(r)
+				}
+			}
+			b.pass(2 * minIdle)
+			b.expect(InvalidCommitOffsetSize, Commit{Group: "mine-new", UserPrefix: c.userPrefix, Generation: -1})
+		})
+	}
+}
