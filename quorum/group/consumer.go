@@ -147,8 +147,9 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 		m.subscribe(topics, regex, c.o.Topic)
 		changed = true
 	}
-	if m.has && m.revokeBy > 0 && r.Has != nil && !*r.Has {
-		m.has, changed = false, true
+	if released := m.revokeBy > 0 && r.Has != nil && !*r.Has; released {
+		m.has, m.revokeBy = false, 0
+		changed = true
 	}
 	c.renewSession(m)
 	owner := g.owner()

@@ -311,3 +311,16 @@ func TestConsumerGetsItsAssignmentAgainIfItMayHaveMissedIt(t *testing.T) {
 		}
 	}
 }
+
+func TestConsumerThatSubscribesAgainAsItReleasesGetsThePartitionBack(t *testing.T) {
+	n := &newer{b: newBoard(t), id: "a"}
+	n.join("topic")
+	n.beat(ConsumerHeartbeat{Topics: []string{"other"}})
+	n.beat(ConsumerHeartbeat{Topics: []string{"topic"}, Has: new(false)})
+	for range 3 {
+		n.stay()
+	}
+	if !n.has {
+		t.Errorf("the member was never told of its assignment, and the coordinator has %q as the owner", n.b.owner())
+	}
+}
