@@ -72,7 +72,7 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 		return
 	}
 	if g == nil {
-		g = c.group(r.Group, r.UserPrefix)
+		g = c.createGroup(r.Group, r.UserPrefix)
 		if g == nil {
 			refuse(GroupMaxSizeReached)
 			return

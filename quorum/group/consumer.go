@@ -58,7 +58,7 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 		}
 	}
 	if g == nil && r.Epoch == JoinEpoch {
-		g = c.group(r.Group, r.UserPrefix)
+		g = c.createGroup(r.Group, r.UserPrefix)
 		if g == nil {
 			refuse(GroupMaxSizeReached, "A limit has been reached: there are %d groups, and their offsets take %d bytes.", len(c.groups), c.size)
 			return
@@ -153,7 +153,7 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 	}
 	c.renewSession(m)
 	owner := g.owner()
-	switch taken := slices.ContainsFunc(g.members, func(o *member) bool { return o != m && o.has }); {
+	switch taken := slices.ContainsFunc(g.members, func(o *member) bool { return o.has }); {
 	case m == owner && !m.has && !taken:
 		m.has, changed = true, true
 		m.hasSince = g.generation + 1

@@ -30,12 +30,9 @@ func (c *Coordinator) Usage() float64 {
 // Evicted returns how many groups were deleted before their retention time to admit new ones.
 func (c *Coordinator) Evicted() int { return c.evicted }
 
-// group returns a group, creating it if needed. It returns nil if the limits allow no more groups. To make room, it
+// createGroup adds a group with an unused name. It returns nil if the limits allow no more groups. To make room, it
 // evicts only groups whose ids start with userPrefix, so that a confined user cannot delete the offsets of others.
-func (c *Coordinator) group(name, userPrefix string) *state {
-	if g := c.groups[name]; g != nil {
-		return g
-	}
+func (c *Coordinator) createGroup(name, userPrefix string) *state {
 	for c.Usage() >= 1 {
 		if !c.evict(userPrefix) {
 			return nil

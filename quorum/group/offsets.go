@@ -23,7 +23,7 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		return
 	}
 	if g == nil {
-		g = c.group(r.Group, r.UserPrefix)
+		g = c.createGroup(r.Group, r.UserPrefix)
 		if g == nil {
 			refuse(InvalidCommitOffsetSize)
 			return
@@ -55,11 +55,8 @@ const refreshEvery = time.Hour
 // mayCommit checks that the client may commit: it is a member of the current generation, or the group
 // has no members.
 func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
-	switch {
-	case len(g.members) == 0 && r.Generation < 0:
+	if len(g.members) == 0 && r.Generation < 0 {
 		return raft.NoError
-	case r.Generation < 0 && r.Member == "" && r.Instance == "":
-		return UnknownMemberID
 	}
 	m, code := g.lookupMember(r.Member, r.Instance)
 	switch {
