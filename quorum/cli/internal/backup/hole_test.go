@@ -1,8 +1,12 @@
 package backup
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 func TestATimeBetweenTwoChainsIsCoveredOnlyIfNothingChanged(t *testing.T) {
@@ -37,4 +41,34 @@ func TestATimeBetweenTwoChainsIsCoveredOnlyIfNothingChanged(t *testing.T) {
 
 		w.refused(Request{ToTime: hibernate(write, nothing)}, "does not cover")
 	})
+}
+
+func TestOnlyElectionsInTheSameHistoryCoverAHole(t *testing.T) {
+	before := [][]byte{dataBatch(0, 1, "a"), dataBatch(1, 1, "b")}
+	followedBy := func(batch []byte) [][]byte { return append(slices.Clone(before), batch) }
+	commit := record.GroupRecord{Key: []byte("offset/g"), Value: []byte("{}")}
+	for name, c := range map[string]struct {
+		after   forged
+		covered bool
+	}{
+		"an election":      {after: forged{batches: followedBy(electionBatch(2, 2))}, covered: true},
+		"a group's commit": {after: forged{batches: followedBy(electionBatch(2, 1, commit))}},
+		"a recovery":       {after: forged{batches: followedBy(electionBatch(2, 1+storage.EpochStep))}},
+		"a rollback":       {after: forged{batches: before[:1]}},
+		"another history":  {after: forged{batches: before, history: "a.other"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStore(t, func(w *world) {
+				w.forge(forged{age: 2 * time.Hour, batches: before})
+				w.forge(c.after)
+				w.refused(Request{ToTime: time.Now().Add(-3 * time.Hour)}, "does not cover")
+				_, _, err := w.tryRestore(Request{ToTime: time.Now().Add(-time.Hour)})
+				if c.covered {
+					must(w, err)
+				} else {
+					wantError(w, err, "does not cover")
+				}
+			})
+		})
+	}
 }

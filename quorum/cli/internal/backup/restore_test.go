@@ -468,3 +468,61 @@ func TestObjectsAreDownloadedSixteenAtATime(t *testing.T) {
 		}
 	})
 }
+
+func TestADryRunWritesNothing(t *testing.T) {
+	withStore(t, func(w *world) {
+		w.forge(forged{})
+		o := restoreOptions(w, w.store, Request{})
+		o.DryRun = true
+		_, err := Restore(w.Context(), o)
+		must(w, err)
+		if names, _ := o.FS.List(memquorum.Dir); len(names) > 0 {
+			w.Errorf("the directory has %v", names)
+		}
+	})
+}
+
+func TestAnotherChainStandsInForOneWithAnArchivedBase(t *testing.T) {
+	withStore(t, func(w *world) {
+		older, newer := w.forge(forged{age: time.Hour}), w.forge(forged{})
+		result, _, err := w.tryRestore(Request{}, from(w.archive(newer.Name+"/base")))
+		if err != nil || result.Chain != older.Name {
+			w.Errorf("restored the chain %q, want %s: %v", result.Chain, older.Name, err)
+		}
+	})
+}
+
+func TestARestoreReplacesAnUnfinishedFormat(t *testing.T) {
+	const logDir = memquorum.Dir + "/__cluster_metadata-0"
+	withStore(t, func(w *world) {
+		w.forge(forged{})
+		for _, files := range [][]string{nil, {"00000000000000000000-0000000000.checkpoint"}} {
+			_, _, err := w.tryRestore(Request{}, func(o *RestoreOptions) {
+				must(w, o.FS.MkdirAll(logDir))
+				for _, name := range files {
+					must(w, vfs.WriteFile(o.FS, logDir+"/"+name, nil))
+				}
+			})
+			must(w, err)
+		}
+	})
+}
+
+func TestAFinishedRestoreDoesNotPassForAnother(t *testing.T) {
+	withStore(t, func(w *world) {
+		w.forge(forged{})
+		_, disk, err := w.tryRestore(Request{})
+		must(w, err)
+		for _, change := range []func(*RestoreOptions){
+			func(o *RestoreOptions) { o.Request.History = "other.w" },
+			func(o *RestoreOptions) { o.Request.Chain = "other" },
+			func(o *RestoreOptions) { o.DirectoryID[0] = 1 },
+		} {
+			o := restoreOptions(w, w.store, Request{})
+			o.FS = disk
+			change(&o)
+			_, err := Restore(w.Context(), o)
+			wantError(w, err, "already")
+		}
+	})
+}

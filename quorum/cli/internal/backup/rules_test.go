@@ -59,6 +59,18 @@ func TestRules(t *testing.T) {
 			e.batches[chainOffset{b, 400}] = batchRead{id: batchID{end: 400, crc: 1}}
 		}
 	}
+	// disagreeing has two chains with different batches before an offset. Only the newer one offers a point, unless change adds one.
+	disagreeing := func(offset int64, change func(e *example, older, newer *Chain)) func(*example) {
+		return func(e *example) {
+			older, newer := overlapping(e)
+			older.ToOffset = offset
+			delete(e.offers, older)
+			e.batches[chainOffset{older, offset}] = batchRead{id: batchID{end: offset, crc: 1}}
+			e.batches[chainOffset{newer, offset}] = batchRead{id: batchID{end: offset, crc: 2}}
+			change(e, older, newer)
+		}
+	}
+	unchanged := func(*example, *Chain, *Chain) {}
 	hidden := func(name string) func(*example) {
 		return func(e *example) {
 			e.chain("b.w/1", "a", "me", 1, 2)
@@ -84,6 +96,10 @@ func TestRules(t *testing.T) {
 		{"an empty start that may be meant", Request{}, unrelated("me", "b"), "refused: unrelated histories"},
 		{"an empty start that was replaced", Request{}, unrelated("me", "a"), "b.w/1@400"},
 		{"only empty origins", Request{owner: "me"}, unrelated("me", "a", "b"), "b.w/1@400"},
+		{"an archived history of the same cluster", Request{}, func(e *example) {
+			e.chain("a.old/1", "", "", 1, 2)
+			e.chain("a.w/1", "a", "me", 3, 4)
+		}, "a.w/1@400"},
 		{"concurrent histories", Request{}, func(e *example) {
 			e.chain("a.w/1", "a", "me", 1, 3)
 			e.chain("b.w/1", "a", "me", 2, 4)
@@ -103,6 +119,14 @@ func TestRules(t *testing.T) {
 			_, later := two(e)
 			e.offers[later] = offer{unreadable: errDamaged}
 		}, "refused: is damaged"},
+		{"an unreadable chain beside one that covers the time", Request{ToTime: minute(4)}, func(e *example) {
+			_, later := overlapping(e)
+			e.offers[later] = offer{unreadable: errDamaged}
+		}, "a.w/1@400"},
+		{"a mark beside a hole", Request{ToTime: minute(4)}, func(e *example) {
+			earlier, _ := two(e)
+			e.offers[earlier] = offer{point: &Point{Chain: earlier, Time: earlier.To, Offset: 400}, acrossHole: true}
+		}, "a.w/2@400"},
 		{"a hole without changes", Request{ToTime: minute(2).Add(time.Minute / 2)}, func(e *example) {
 			earlier, later := two(e)
 			e.offers[earlier] = offer{point: e.offers[earlier].point, acrossHole: true}
@@ -125,6 +149,20 @@ func TestRules(t *testing.T) {
 
 		{"chains that agree", Request{}, compared(batchRead{id: batchID{end: 400, crc: 1}}), "a.w/2@400 a.w/1@400"},
 		{"chains that differ", Request{}, compared(batchRead{id: batchID{end: 400, crc: 2}}), "refused: different records"},
+		{"chains with other epochs", Request{}, compared(batchRead{id: batchID{end: 400, epoch: 1, crc: 1}}), "refused: different records"},
+		{"chains with other batch ends", Request{}, compared(batchRead{id: batchID{end: 401}}), "refused: different records"},
+		{"no CRC in the older chain", Request{}, compared(batchRead{id: batchID{end: 400}}), "a.w/2@400 a.w/1@400"},
+		{"no CRC in the newer chain", Request{}, disagreeing(350, func(e *example, _, newer *Chain) {
+			e.batches[chainOffset{newer, 350}] = batchRead{id: batchID{end: 350}}
+		}), "a.w/2@400"},
+		{"a shorter, concurrent chain that differs", Request{}, disagreeing(350, unchanged), "refused: different records"},
+		{"a concurrent chain without common offsets", Request{}, disagreeing(250, unchanged), "a.w/2@400"},
+		{"a concurrent chain without a usable object", Request{}, disagreeing(350, func(_ *example, older, _ *Chain) { older.intact = 0 }), "a.w/2@400"},
+		{"a chain from before a recovery", Request{}, disagreeing(350, func(_ *example, older, _ *Chain) { older.To = minute(2) }), "a.w/2@400"},
+		{"that chain, if it has the offset too", Request{ToOffset: 400}, disagreeing(400, func(e *example, older, _ *Chain) {
+			older.To = minute(2)
+			e.offers[older] = offer{point: &Point{Chain: older, Offset: 400}}
+		}), "refused: different records"},
 		{"an archived chain proves nothing", Request{}, compared(batchRead{err: &StoreError{Err: fs.ErrPermission}}), "a.w/2@400 a.w/1@400"},
 		{"a failing store", Request{}, compared(batchRead{err: &StoreError{Err: errors.New("timeout")}}), "refused: timeout"},
 
@@ -135,6 +173,13 @@ func TestRules(t *testing.T) {
 		{"an unlistable older chain", Request{}, hidden("b.w/20251231T000000Z-00000000"), "b.w/1@200"},
 		{"an unlistable newer chain", Request{}, hidden("b.w/20260102T000000Z-00000000"), "refused: cannot be read"},
 		{"that chain, and an earlier time", Request{ToTime: minute(2)}, hidden("b.w/20260102T000000Z-00000000"), "b.w/1@200"},
+		{"an unlistable chain that starts before the time", Request{ToTime: minute(2)}, hidden("b.w/20260101T000130Z-00000000"), "refused: cannot be read"},
+		{"a named chain beside an unlistable history", Request{Chain: "1"}, hidden("orders.w"), "b.w/1@200"},
+		{"a named chain that may be in it", Request{Chain: "2"}, hidden("orders.w"), "refused: cannot be read"},
+		{"an unlistable history of the same cluster", Request{}, func(e *example) {
+			one(e)
+			e.hide("a.other")
+		}, "refused: cannot be read"},
 
 		{"a made-up name", Request{}, func(e *example) {
 			c := e.chain("a.w/1", "a", "me", 1, 2)

@@ -650,3 +650,46 @@ func TestABatchThatTakesMinutesToArriveIsSentOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestACheckFindsObjectsThatHaveVanished(t *testing.T) {
+	for name, c := range map[string]struct{ deleted, want string }{
+		"the whole chain": {deleted: "/", want: "log/000001-"},
+		"the last object": {deleted: "log/000001-", want: "log/000001-"},
+		"the base":        {deleted: "base/", want: "base/000000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStore(t, func(w *world) {
+				chain := w.forge(forged{age: time.Hour})
+				w.extend(chain, 1, time.Minute)
+				writer := &chainWriter{history: chain.history, name: chain.Name}
+				writer.written.Store(&written{last: w.chains()[0].log[1]})
+				for _, stored := range objectNames(w, w.store) {
+					if strings.Contains(stored, c.deleted) {
+						must(w, w.store.Delete(w.Context(), stored))
+					}
+				}
+				_, _, err := (&process{Options: Options{Store: w.store}}).check(w.Context(), writer)
+				wantError(w, err, c.want, "is missing")
+			})
+		})
+	}
+}
+
+func TestShutdownStoresABacklogOfSeveralObjects(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup(func(o *Options) { o.Interval = time.Hour }).current()
+		for range 6 {
+			w.put("large", strings.Repeat("x", pieceBytes/5))
+		}
+		must(w, b.sigterm())
+		w.restoreAll()
+		c := w.chains()[0]
+		for i := range c.log {
+			o, err := fetch(w.Context(), w.store, c.logName(i))
+			must(w, err)
+			if o.Final != (i == len(c.log)-1) {
+				w.Errorf("object %d of %d is final: %v", i+1, len(c.log), o.Final)
+			}
+		}
+	})
+}
