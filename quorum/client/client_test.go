@@ -34,6 +34,12 @@ type fakeMember struct {
 	nodes   []wire.Node
 }
 
+// withRecords is a response to a Fetch, for startServer.
+type withRecords struct {
+	response *wire.ClientFetchResponse
+	batches  [][]byte
+}
+
 // startServer responds to one kind of request with the test's function, except for requests about the
 // topic itself. A nil response closes the connection.
 func startServer(t *testing.T, serves wire.Serves, answer func(self wire.Node, body any) any) (address string) {
@@ -54,7 +60,11 @@ func startServer(t *testing.T, serves wire.Serves, answer func(self wire.Node, b
 		if said == nil {
 			return errors.New("gone")
 		}
-		in.Reply(c.Encode(r, said, wire.Extra{Now: nowInstant, Wall: time.UnixMilli(1e12)}))
+		extra := wire.Extra{Now: nowInstant, Wall: time.UnixMilli(1e12)}
+		if fetch, ok := said.(withRecords); ok {
+			said, extra.Records = fetch.response, fetch.batches
+		}
+		in.Reply(c.Encode(r, said, extra))
 		return nil
 	}}
 	served := make(chan error, 1)

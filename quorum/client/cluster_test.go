@@ -123,3 +123,37 @@ func TestNewClientFollowsARestoreBesideAnOldObserver(t *testing.T) {
 		wantContent(t, table, "", "owner=theirs")
 	})
 }
+
+// The two quorums are in the same epoch, and n has the same offset in both, so only the cluster ID tells their logs apart.
+func TestUpdateDoesNotOverwriteTheValueOfAnotherQuorum(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		table := tableOfReplacedQuorum(t, q, "n=100", "a=1", "b=1", "c=1")
+		if _, err := table.Update(t.Context(), "n", increment); err != nil {
+			t.Fatal(err)
+		}
+		wantContent(t, table, "n", "n=101")
+	})
+}
+
+func TestSyncDoesNotTakeTheOffsetOfAnotherQuorumForItsOwn(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		table := tableOfReplacedQuorum(t, q, "n=100")
+		mustSync(t, table)
+		wantContent(t, table, "", "n=100")
+	})
+}
+
+// tableOfReplacedQuorum returns a table that has n=1. Its quorum has just been replaced by one with the given writes.
+func tableOfReplacedQuorum(t *testing.T, q *memquorum.Quorum, changes ...string) *client.Table {
+	t.Helper()
+	next := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "next", ClusterID: "other", Net: q.Net})
+	writer, table := openTable(t, next, q.Net.Dial, ""), openTable(t, q, q.Net.Dial, "")
+	for _, change := range changes {
+		write(t, writer, change)
+	}
+	write(t, table, "n=1")
+	time.Sleep(time.Minute) // idle connections close; an attempt on a dead one would have an unknown outcome
+	q.Members[0].Kill()
+	q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
+	return table
+}

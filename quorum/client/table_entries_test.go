@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -49,5 +50,25 @@ func BenchmarkKeyOverhead(b *testing.B) {
 		}
 		b.ReportMetric((heap()-before)/keys-120, "bytes/key")
 		runtime.KeepAlive(all)
+	}
+}
+
+// After a restore, the same offset may hold another value.
+func TestDifferenceComparesOffsetsAndValues(t *testing.T) {
+	var states []*entries
+	for _, packed := range []func(record.Record) packedEntry{pack, packOmitted} {
+		for _, r := range []record.Record{{Offset: 1, Value: []byte{}}, {Offset: 1, Value: []byte("a")}, {Offset: 2, Value: []byte("a")}} {
+			r.Key = []byte("k")
+			state := newEntries()
+			state.Set(packed(r))
+			states = append(states, state)
+		}
+	}
+	for i, before := range states {
+		for j, after := range states {
+			if events := slices.Collect(difference(before, after.Copy())); (len(events) == 0) != (i == j) {
+				t.Errorf("from state %d to state %d, got the events %+v", i, j, events)
+			}
+		}
 	}
 }

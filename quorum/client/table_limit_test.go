@@ -312,3 +312,18 @@ func TestTombstonesThatExpireDuringEachLoadAreAnErrorUnlessOutagesSlowIt(t *test
 		})
 	}
 }
+
+func TestWatchOmitsTheValuesThatTheTableOmits(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		table, err := openLimited(t, q, client.TableOptions{MaxBytes: 1000})
+		if err != nil {
+			t.Fatal(err)
+		}
+		events := watched(t, table)
+		events()
+		write(t, table, "a=1", "large="+strings.Repeat("x", 1000))
+		if got, want := events(), "put a 1, put large"; got != want {
+			t.Errorf("got the events %.40q, want %q", got, want)
+		}
+	})
+}
