@@ -53,7 +53,7 @@ func (o *appendOrder) releaseIfDone(g *generation) {
 // wait blocks until all appends that started before it have finished.
 func (o *appendOrder) wait(ctx context.Context) error {
 	o.mu.Lock()
-	if n := len(o.open); n > 0 && !o.open[n-1].sealed {
+	if n := len(o.open); n > 0 {
 		last := o.open[n-1]
 		last.sealed = true
 		o.releaseIfDone(last)
