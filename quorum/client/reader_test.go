@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"encoding/binary"
+	"hash/crc32"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
+
+// emptyBatchOfTwo returns a batch that covers two offsets, and has no records.
+func emptyBatchOfTwo(offset int64) []byte {
+	const crcAt, attributesAt, lastOffsetDeltaAt = 17, 21, 23
+	raw := record.Empty(offset, 1, 1)
+	binary.BigEndian.PutUint32(raw[lastOffsetDeltaAt:], 1)
+	binary.BigEndian.PutUint32(raw[crcAt:], crc32.Checksum(raw[attributesAt:], crc32.MakeTable(crc32.Castagnoli)))
+	return raw
+}
 
 func TestLogReportsTheRecordsThatItCannotRead(t *testing.T) {
 	empty := [][]byte{record.Empty(1, 1, 1)}
@@ -23,8 +34,11 @@ func TestLogReportsTheRecordsThatItCannotRead(t *testing.T) {
 		compacted bool
 		fails     bool
 	}{
-		"missing offsets":        {script: []fetchStep{loadsOnlyZ}, want: "z", compacted: true},
-		"the end of a snapshot":  {from: 1, script: []fetchStep{{from: 1, batches: empty, end: 2}}, compacted: true},
+		"missing offsets":       {script: []fetchStep{loadsOnlyZ}, want: "z", compacted: true},
+		"the end of a snapshot": {from: 1, script: []fetchStep{{from: 1, batches: empty, end: 2}}, compacted: true},
+		"a batch that has lost its records": {
+			from: 1, script: []fetchStep{{from: 1, batches: [][]byte{emptyBatchOfTwo(1), batchesAt(3, "b")[0]}, end: 4}}, want: "b", compacted: true,
+		},
 		"a hidden control batch": {from: 1, script: []fetchStep{{from: 1, batches: slices.Concat(empty, batchesAt(2, "b")), end: 3}}, want: "b"},
 
 		"deleted before a read from the start": {script: []fetchStep{deleted(0), skipsToZ(fetchStep{from: 9})}, want: "z"},

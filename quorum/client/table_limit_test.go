@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -325,5 +326,28 @@ func TestWatchOmitsTheValuesThatTheTableOmits(t *testing.T) {
 		if got, want := events(), "put a 1, put large"; got != want {
 			t.Errorf("got the events %.40q, want %q", got, want)
 		}
+	})
+}
+
+// The quorum is replaced between the two loads that the limit causes. Both logs have the same epoch and the same end.
+func TestSurvivorsOfAnotherQuorumHideNoKey(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		next := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "next", ClusterID: "other", Net: q.Net})
+		write(t, openTable(t, next, q.Net.Dial, ""), "a=1", "b=1", "c")
+		writer, value := openTable(t, q, q.Net.Dial, ""), strings.Repeat("x", 600)
+		write(t, writer, "gone="+value, "kept="+value)
+		write(t, writer, "gone")
+		replace := sync.OnceFunc(func() {
+			q.Members[0].Kill()
+			q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
+		})
+		table, err := openLimited(t, q, client.TableOptions{MaxBytes: 1000, KeepValue: func(string) bool {
+			replace()
+			return true
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantContent(t, table, "", "a=1 b=1")
 	})
 }

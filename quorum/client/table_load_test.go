@@ -62,16 +62,20 @@ func skipsToZ(s fetchStep) fetchStep {
 	return s
 }
 
+func corruptAt(offset int64) [][]byte {
+	raw := batchesAt(offset, "k")[0]
+	raw[len(raw)-1] ^= 1
+	return [][]byte{raw}
+}
+
 func fromSnapshot(end, tombstonesFrom int64) *wire.Scan {
 	return &wire.Scan{SnapshotEnd: end, TombstonesFrom: tombstonesFrom}
 }
 
 func TestTableLoadsAgainIfItCannotContinueItsLog(t *testing.T) {
-	corrupt := batchesAt(1, "b")
-	corrupt[0][len(corrupt[0])-1] ^= 1
 	runLoads(t, map[string]loadCase{
 		"a shorter log":       {script: []fetchStep{loadsA, {from: 1, code: raft.OffsetOutOfRange}, loadsOnlyZ}, want: "z"},
-		"a corrupt batch":     {script: []fetchStep{loadsA, {from: 1, batches: corrupt, end: 2}, loadsOnlyZ}, want: "z"},
+		"a corrupt batch":     {script: []fetchStep{loadsA, {from: 1, batches: corruptAt(1), end: 2}, loadsOnlyZ}, want: "z"},
 		"a jump of the epoch": {script: []fetchStep{loadsA, {from: 1, epoch: 2 + maxElections, end: 1}, loadsOnlyZ}, want: "z"},
 		"a lost epoch":        {script: []fetchStep{loadsA, skipsToZ(fetchStep{epoch: 2, diverged: true})}, want: "z"},
 		"only an election":    {script: []fetchStep{loadsA, {from: 1, epoch: 2, batches: batchesAt(1, "b"), end: 2}}, want: "a b"},
@@ -163,7 +167,7 @@ func TestTableAppliesASurveyOnlyToTheSameLog(t *testing.T) {
 		"another epoch": {options: twoKeys, script: []fetchStep{surveyed, elected, elected}, want: "x y"},
 		"a shorter log": {options: twoKeys, script: []fetchStep{surveyed, loadsA}, want: "a"},
 		"an unfinished survey": {options: twoKeys, want: "z", script: []fetchStep{
-			{batches: surveyed.batches, end: 10}, {from: 5, code: raft.OffsetOutOfRange}, loadsOnlyZ,
+			loadsA, {from: 1, batches: surveyed.batches[1:], end: 10}, {from: 5, batches: corruptAt(5), end: 10}, loadsOnlyZ,
 		}},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestTxnSeesItsOwnWritesAndSendsEachKeyOnce(t *testing.T) {
@@ -55,6 +56,17 @@ func TestSyncReturnsOnlyWithTheLogOfTheCurrentLeader(t *testing.T) {
 		err := table.Sync(t.Context())
 		if _, found := table.Get("recovered"); !found || err != nil {
 			t.Errorf("the table has the recovered key: %v, error %v", found, err)
+		}
+	})
+}
+
+func TestTxnThatUsesNoKeyNeedsNoQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, table := scriptedTable(t)
+		began := time.Now()
+		must(table.Txn(t.Context(), func(*Tx) error { return nil }))
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("it has waited %s for a response", waited)
 		}
 	})
 }
