@@ -72,3 +72,12 @@ func TestOnlyElectionsInTheSameHistoryCoverAHole(t *testing.T) {
 		})
 	}
 }
+
+func TestAChainWithoutMarksCoversNoHole(t *testing.T) {
+	withStore(t, func(w *world) {
+		onlyElection := [][]byte{electionBatch(0, 1)}
+		w.editHeader(w.forge(forged{age: 2 * time.Hour, batches: onlyElection}).logName(0), `"marks"`, `"unknown"`)
+		w.forge(forged{batches: onlyElection})
+		w.refused(Request{ToTime: time.Now().Add(-time.Hour)}, "does not cover")
+	})
+}

@@ -13,7 +13,7 @@ func TestAnUnattendedRestoreWaitsForItsChainEvenIfThatEndsInTheFuture(t *testing
 		o, reason := restoreOptions(w, w.store, Request{}), ""
 		unattended(&o)
 		o.Waiting = func(text string) { reason = text }
-		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(w.Context(), quietAfterShutdown/2)
 		defer cancel()
 		if _, err := Restore(ctx, o); !errors.Is(err, context.DeadlineExceeded) || reason == "" {
 			w.Errorf("got %v after the message %q, want a timeout after a message", err, reason)

@@ -170,6 +170,10 @@ func TestRules(t *testing.T) {
 		{"an unlistable history with any cluster id", Request{}, hidden("orders.w"), "refused: --history"},
 		{"another history by name", Request{History: "b.w"}, hidden("orders.w"), "b.w/1@200"},
 		{"an unlistable ancestor", Request{}, hidden("a.w"), "b.w/1@200"},
+		{"an unlistable history beside a chain of unknown origin", Request{}, func(e *example) {
+			e.chain("b.w/1", "a", "me", 1, 2).manifest = nil
+			e.hide("a.w")
+		}, "refused: cannot be read"},
 		{"an unlistable older chain", Request{}, hidden("b.w/20251231T000000Z-00000000"), "b.w/1@200"},
 		{"an unlistable newer chain", Request{}, hidden("b.w/20260102T000000Z-00000000"), "refused: cannot be read"},
 		{"that chain, and an earlier time", Request{ToTime: minute(2)}, hidden("b.w/20260102T000000Z-00000000"), "b.w/1@200"},
