@@ -124,8 +124,9 @@ func TestUpdateRunsAgainOnlyIfTheLogProvesThatItsAttemptFailed(t *testing.T) {
 }
 
 func TestUpdateRunsAgainAfterARecoveryDuringItsFunction(t *testing.T) {
-	for name, c := range map[string]struct{ idle, afterRecovery time.Duration }{
-		"only a new connection shows it":  {idle: 2 * keepIdleFor},
+	for name, c := range map[string]struct{ idle, outage, afterRecovery time.Duration }{
+		// The outage closes the reader's connection, as a real recovery does. Otherwise the write could get that connection.
+		"only a new connection shows it":  {idle: 2 * keepIdleFor, outage: time.Second},
 		"only the table's reader sees it": {afterRecovery: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +137,9 @@ func TestUpdateRunsAgainAfterARecoveryDuringItsFunction(t *testing.T) {
 				runs := 0
 				must(table.Update(t.Context(), "k", func([]byte, bool) ([]byte, error) {
 					runs++
-					q.locked(func() { q.epoch = 1_000_000 })
+					if runs == 1 {
+						q.locked(func() { q.epoch, q.script = 1_000_000, []fetchStep{{batches: q.log, end: 1, outage: c.outage}} })
+					}
 					time.Sleep(c.afterRecovery)
 					return nil, nil
 				}))
