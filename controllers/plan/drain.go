@@ -87,8 +87,20 @@ func drainWaitEnd(o Observation, b PoolBudget) time.Time {
 // replacesPod reports whether drains have to wait for the member's next Pod. No client has an old address of a new member,
 // and the clients of a single voter have no other voter to lose.
 func (o Observation) replacesPod(m member) bool {
-	hadPod := o.Memory.PodRevisions[m.claim.Name] != ""
-	return o.Want.DNSCacheTTL > 0 && hadPod && (m.observer || len(voterSet(o)) > 1)
+	return o.Want.DNSCacheTTL > 0 && o.hadPod(m) && (m.observer || len(voterSet(o)) > 1)
+}
+
+// hadPod reports whether the member's node ID, and so its DNS name, has had a Pod on this PVC or on an earlier one.
+func (o Observation) hadPod(m member) bool {
+	if o.Memory.PodRevisions[m.claim.Name] != "" {
+		return true
+	}
+	if m.initial != nil && m.initial.Claim == m.claim.Name { // it is in the voter set before its first Pod
+		return false
+	}
+	// A lost disk stays in the voter set until it is replaced, and the leader lists that of an observer for some minutes.
+	wasObserver := o.View != nil && slices.ContainsFunc(o.View.Observers, func(p Progress) bool { return p.NodeID == m.id })
+	return wasObserver || slices.ContainsFunc(voterSet(o), func(v member) bool { return v.id == m.id })
 }
 
 // reachableAt returns when no DNS cache holds an earlier address of the Pod any more, or zero if there is no cache.

@@ -72,6 +72,17 @@ func TestWhenDrainsWait(t *testing.T) {
 	})
 }
 
+func TestANewPVCStartsAWaitOnlyForAKnownNodeID(t *testing.T) {
+	o := quiet(dnsCached, noPod(0), noPod(1000))
+	for id, want := range map[int32]bool{0: true, 1000: true, 3: false, 1002: false} {
+		m := membersOf(o, []int32{id})[0]
+		m.observer, m.claim = id >= v1alpha1.FirstObserverID, &Claim{Name: "new", NodeID: id}
+		if got := o.replacesPod(m); got != want {
+			t.Errorf("drains wait for member %d: %t, want %t", id, got, want)
+		}
+	}
+}
+
 func TestAPausedQuorumIsReconciledAtTheDeadline(t *testing.T) {
 	if got := Next(quiet(dnsCached, votersClosedFor(7), want(func(w *Want) { w.Paused = true }))).RequeueAfter; got != 7*time.Second {
 		t.Errorf("the next reconcile is in %s, want 7s", got)
