@@ -15,6 +15,9 @@ func Since030(m *status.Member) bool { return since(m, 3) }
 // Since040 reports whether a member runs version 0.4.0 or later.
 func Since040(m *status.Member) bool { return since(m, 4) }
 
+// Since090 reports whether a member runs version 0.9.0 or later.
+func Since090(m *status.Member) bool { return since(m, 9) }
+
 func since(m *status.Member, minor uint) bool {
 	v, err := version.ParseSemantic(m.Version)
 	return err == nil && v.AtLeast(version.MajorMinor(0, minor))

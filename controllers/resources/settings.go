@@ -95,7 +95,7 @@ func checkValues(file []byte, pool string) (problems []string) {
 	return problems
 }
 
-// The configuration keys that releases 0.1.0 and 0.2.0 introduced.
+// The configuration keys that releases 0.1.0 to 0.3.0 introduced. Releases 0.4.0 to 0.8.0 added none.
 var (
 	keysOf010 = strings.Fields(`
 		advertised.listeners append.max.pending broker.rack client.read.replicas cluster.id cluster.id.optional
@@ -114,26 +114,33 @@ var (
 		shutdown.timeout.ms socket.request.max.bytes topic.id topic.mode topic.name`)
 	keysOf020 = strings.Fields(`
 		controller.quorum.fetch.linger.ms external.addresses.file log.fill.ahead.bytes offsets.retention.minutes`)
+	keysOf030 = []string{"log.scrub.interval.ms"}
 )
 
 // CheckSupport returns an *InvalidConfigError if the user's settings need a newer release than the given
 // member runs. Such a member would fail to start with them.
 func CheckSupport(mq *v1alpha1.MetadataQuorum, m *status.Member) error {
-	if access.Since030(m) {
-		return nil
-	}
-	known := keysOf010
-	if slices.Contains(m.Features, status.FeatureVoters) { // this feature identifies release 0.2.0 or later
-		known = slices.Concat(keysOf010, keysOf020)
-	}
 	for _, pool := range []string{v1alpha1.PoolVoters, v1alpha1.PoolObservers} {
 		settings, field := customSettings(mq, pool)
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
-			if !slices.Contains(known, key) || key == "client.read.replicas" && strings.EqualFold(settings[key], "auto") {
+			if !supports(m, key, settings[key]) {
 				return &InvalidConfigError{field, []string{fmt.Sprintf(
 					"the members' image does not support %s=%s: remove it, or set spec.image to a newer release", key, settings[key])}}
 			}
 		}
 	}
 	return nil
+}
+
+// supports reports whether a member starts with a setting that is valid in this release.
+func supports(m *status.Member, key, value string) bool {
+	switch {
+	case slices.Contains(keysOf030, key), key == "client.read.replicas" && strings.EqualFold(value, "auto"):
+		return access.Since030(m)
+	case slices.Contains(keysOf020, key):
+		return access.Since030(m) || slices.Contains(m.Features, status.FeatureVoters) // this feature identifies release 0.2.0 or later
+	case slices.Contains(keysOf010, key):
+		return true
+	}
+	return access.Since090(m)
 }

@@ -92,15 +92,19 @@ func TestDefaultsRenderOnlyKeysOfEveryRelease(t *testing.T) {
 }
 
 func TestSettingsNeedAnImageThatKnowsThem(t *testing.T) {
-	releases := []*status.Member{{Version: "dev"}, {Version: "dev", Features: []string{status.FeatureVoters}}, {Version: "0.3.0"}}
+	releases := []*status.Member{
+		{Version: "dev"}, {Version: "dev", Features: []string{status.FeatureVoters}}, {Version: "0.3.0"}, {Version: "0.8.0"}, {Version: "0.9.0"},
+	}
 	for spec, oldest := range map[string]int{
 		`{config: {client.read.replicas: observers}}`:            0,
 		`{observers: {config: {offsets.retention.minutes: 60}}}`: 1,
 		`{config: {client.read.replicas: auto}}`:                 2,
+		`{config: {log.scrub.interval.ms: 0}}`:                   2,
+		`{config: {min.compaction.lag.ms: 0}}`:                   4,
 	} {
 		for i, m := range releases {
 			if err := CheckSupport(orders(spec), m); (err == nil) != (i >= oldest) {
-				t.Errorf("%s on 0.%d.0: %v", spec, i+1, err)
+				t.Errorf("%s on %s with the features %v: %v", spec, m.Version, m.Features, err)
 			}
 		}
 	}
