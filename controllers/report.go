@@ -417,7 +417,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.HibernatedRevision = r.HibernatedRevision
 	if l := r.Leaderless; l != nil {
 		m.TriedRevisions, m.HealthyRevisions = l.TriedRevisions, l.HealthyRevisions
-		m.Leaderless = plan.Leaderless{Since: timeOf(l.Since), Restarted: l.Restarted}
+		m.Leaderless = plan.Leaderless{Since: timeOf(l.Since), EarlierRestart: timeOf(l.EarlierRestart), Restarted: l.Restarted}
 	}
 	m.Update = plan.ReadUpdate(r)
 	if h := r.LastHandoff; h != nil {
@@ -460,7 +460,8 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	next.HibernatedRevision = m.HibernatedRevision
 	leaderless := m.Leaderless.After(o, s.results)
 	next.Leaderless = &v1alpha1.LeaderlessStatus{
-		TriedRevisions: m.TriedRevisions, HealthyRevisions: m.HealthyRevisions, Since: timePointer(leaderless.Since), Restarted: leaderless.Restarted,
+		TriedRevisions: m.TriedRevisions, HealthyRevisions: m.HealthyRevisions,
+		Since: timePointer(leaderless.Since), EarlierRestart: timePointer(leaderless.EarlierRestart), Restarted: leaderless.Restarted,
 	}
 	m.Update.Write(next)
 	next.RestartedAt = timePointer(o.Want.RestartedAt)

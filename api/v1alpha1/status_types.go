@@ -454,6 +454,10 @@ type LeaderlessStatus struct {
 	// Since is the time since which the operator has seen neither a confirmed leader nor a ready voter. It is absent while there is a leader.
 	// +optional
 	Since *metav1.Time `json:"since,omitempty"`
+	// EarlierRestart is spec.rollout.restartedAt as it was when the leader was lost, or the time of that loss if it was not set.
+	// Only another restart applies a revision that may have failed.
+	// +optional
+	EarlierRestart *metav1.Time `json:"earlierRestart,omitempty"`
 	// Restarted are the node IDs of the voters that the operator has restarted for the target revision since then.
 	// +optional
 	// +listType=atomic

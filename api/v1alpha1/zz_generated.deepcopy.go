@@ -520,6 +520,10 @@ func (in *LeaderlessStatus) DeepCopyInto(out *LeaderlessStatus) {
 		in, out := &in.Since, &out.Since
 		*out = (*in).DeepCopy()
 	}
+	if in.EarlierRestart != nil {
+		in, out := &in.EarlierRestart, &out.EarlierRestart
+		*out = (*in).DeepCopy()
+	}
 	if in.Restarted != nil {
 		in, out := &in.Restarted, &out.Restarted
 		*out = make([]int32, len(*in))

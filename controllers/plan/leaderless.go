@@ -25,6 +25,8 @@ const (
 // Leaderless is what the operator remembers while a quorum has no leader. It is zero while there is one.
 type Leaderless struct {
 	Since time.Time // when the operator first saw no sign of a leader
+	// EarlierRestart is rollout.restartedAt as it was then, or Since if it was not set. It is zero if an old CRD has dropped it.
+	EarlierRestart time.Time
 	// Restarted are the voters that it has restarted for the wanted revision since then. One of them has an old revision again
 	// if the wanted one failed on another member before its Pod was recreated.
 	Restarted []int32
@@ -39,6 +41,7 @@ func (l Leaderless) advance(o Observation) Leaderless {
 		l.Restarted = nil
 	}
 	l.Since = cmp.Or(l.Since, o.Now)
+	l.EarlierRestart = cmp.Or(l.EarlierRestart, o.Want.RestartedAt, l.Since)
 	return l
 }
 
@@ -281,8 +284,10 @@ func suspectFor(o Observation, m member) bool {
 	return o.onOldRevision(m.pod) && mayHaveFailed(o) && !o.update().reverts()
 }
 
+// restartRequestedInOutage reports whether a restart is due that is known not to have been scheduled before the outage.
 func restartRequestedInOutage(o Observation) bool {
-	return o.restartDue().After(o.Memory.Leaderless.Since)
+	l, due := o.Memory.Leaderless, o.restartDue()
+	return due.After(l.Since) && !l.EarlierRestart.IsZero() && !due.Equal(l.EarlierRestart)
 }
 
 // restartBeganWithLeader reports whether a Pod was created between the request for a restart and the loss of the leader.

@@ -24,6 +24,7 @@ func separated(changes ...change) Observation {
 func leaderlessSince(d time.Duration) change {
 	return func(o *Observation) {
 		o.Memory.Leaderless.Since = now.Add(-d)
+		o.Memory.Leaderless.EarlierRestart = now.Add(-d)
 		pods(func(p *Pod) { p.Ready, p.UnreadySince = false, now.Add(-d) }, 0, 1, 2, 1000, 1001)(o)
 	}
 }
@@ -59,6 +60,10 @@ func TestRestartWithoutALeader(t *testing.T) {
 		o.Revisions = append(o.Revisions, OldRevision{Name: "alike"})
 		o.Revision.VotersAlike, o.Memory.TriedRevisions = []string{"alike"}, []string{"alike"}
 	}
+	dropped := func(o *Observation) { o.Memory.Leaderless.EarlierRestart = time.Time{} }
+	scheduled := func(o *Observation) { // the spec has had its restartedAt since the start of the outage
+		o.Memory.Leaderless = Leaderless{Since: o.Memory.Leaderless.Since}.advance(*o)
+	}
 	again := func(o *Observation) { o.Memory.Leaderless.Restarted = []int32{0, 1, 2} }
 	run(t, map[string]row{
 		"a corrected spec is applied":                  restarts(2),
@@ -79,6 +84,9 @@ func TestRestartWithoutALeader(t *testing.T) {
 		"but not one that may have failed":             nothing(triedBefore),
 		"nor one that is the same for voters":          nothing(watched, failedAlike),
 		"nor for a restart from before the outage":     nothing(triedBefore, restartAgo(6*time.Minute)),
+		"nor for one that was scheduled before it":     nothing(triedBefore, restartAgo(time.Second), scheduled),
+		"nor if an old CRD cannot record that":         nothing(triedBefore, restartAgo(time.Second), dropped),
+		"a restart may replace a scheduled one":        restarts(2, triedBefore, restartAgo(-time.Hour), scheduled, restartAgo(time.Second)),
 		"a later restart overrides that":               restarts(2, triedBefore, restartAgo(time.Second)),
 		"but no other guard":                           nothing(triedBefore, restartAgo(2*time.Minute), corrected(time.Minute, 1000), crashed("", 1000)),
 		"a revert to the stable revision is applied":   restarts(2, triedBefore, stable(newRevision)),
