@@ -106,7 +106,7 @@ func addCRDCheck(mgr ctrl.Manager, r *controllers.MetadataQuorumReconciler) erro
 		return err
 	}
 	return mgr.Add(manager.RunnableFunc(func(ctx context.Context) error {
-		r.ReportOutdatedCRDs(ctx, api.RESTClient())
+		r.MonitorCRDs(ctx, api.RESTClient())
 		return nil
 	}))
 }

@@ -25,6 +25,17 @@ import (
 // crdCheckPeriod is the delay until outdated CRDs are checked again.
 const crdCheckPeriod = time.Minute
 
+// MonitorCRDs runs ReportOutdatedCRDs at once, and again after the API server has dropped a part of a status, because a GitOps
+// tool may downgrade the CRDs at any time. It sends no request in between, and returns when ctx ends.
+func (r *MetadataQuorumReconciler) MonitorCRDs(ctx context.Context, api rest.Interface) {
+	r.crdCheckDue.Store(true)
+	wait.UntilWithContext(ctx, func(ctx context.Context) {
+		if r.crdCheckDue.Swap(false) {
+			r.ReportOutdatedCRDs(ctx, api)
+		}
+	}, crdCheckPeriod)
+}
+
 // ReportOutdatedCRDs logs one error, and gives each quorum one event and the condition CRDOutdated, if the installed CRDs lack
 // fields of this release. The API server silently drops such fields. It returns once the CRDs are current.
 func (r *MetadataQuorumReconciler) ReportOutdatedCRDs(ctx context.Context, api rest.Interface) {
@@ -79,7 +90,7 @@ type prunedWrite struct {
 	at              time.Time
 }
 
-// notePruning remembers the status that was sent, if the stored one differs from it.
+// notePruning remembers the status that was sent and asks for a check of the CRDs, if the stored one differs from it.
 func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, sent v1alpha1.MetadataQuorumStatus, now time.Time) {
 	// Compare the encoded forms, because encoding drops the fractions of a second from every time.
 	storedJSON, _ := json.Marshal(stored.Status) // a status has no value that JSON cannot encode
@@ -87,6 +98,7 @@ func (r *MetadataQuorumReconciler) notePruning(stored *v1alpha1.MetadataQuorum, 
 	var pruned *prunedWrite
 	if !bytes.Equal(storedJSON, sentJSON) {
 		pruned = &prunedWrite{status: sent, resourceVersion: stored.ResourceVersion, at: now}
+		r.crdCheckDue.Store(true)
 	}
 	r.quorums.update(stored, func(q *quorumState) { q.pruned = pruned })
 }

@@ -67,6 +67,8 @@ type MetadataQuorumReconciler struct {
 
 	// crdProblem says what the CRDs lack. It is nil until they have been checked, and "" if they are current.
 	crdProblem atomic.Pointer[string]
+	// crdCheckDue asks MonitorCRDs for a check.
+	crdCheckDue atomic.Bool
 
 	// In-memory caches, for each quorum and for all of them.
 	quorums       quorumStates
