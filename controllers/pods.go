@@ -43,9 +43,7 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 			p.Detail = cmp.Or(p.Detail, lastExit(c))
 		}
 	}
-	if c := podCondition(pod, corev1.DisruptionTarget); c != nil {
-		p.Evicted = c.Status == corev1.ConditionTrue && c.Reason == "EvictionByEvictionAPI"
-	}
+	p.Evicted = evictedWithoutFault(pod)
 	p.Rejected = rejected(pod)
 	p.ReadySince = readySince(pod)
 	p.Ready = !p.ReadySince.IsZero()
@@ -106,6 +104,19 @@ func lastTermination(pod *corev1.Pod) *corev1.ContainerStateTerminated {
 		return nil
 	}
 	return cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
+}
+
+// evictedWithoutFault reports whether Kubernetes stops the Pod for a reason that its revision cannot have caused.
+func evictedWithoutFault(pod *corev1.Pod) bool {
+	c := podCondition(pod, corev1.DisruptionTarget)
+	if c == nil || c.Status != corev1.ConditionTrue {
+		return false
+	}
+	if c.Reason == corev1.PodReasonTerminationByKubelet {
+		// These are a node shutdown and a preemption for a critical Pod. Node pressure may come from the member itself.
+		return pod.Status.Reason == "Terminated" || pod.Status.Reason == "Preempting"
+	}
+	return true
 }
 
 // rejected reports whether the Pod failed before its member ran. It cannot rely on status.reason: the

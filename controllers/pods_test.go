@@ -77,13 +77,22 @@ func TestAReadinessGateDoesNotHideAnUnreachableNode(t *testing.T) {
 	}
 }
 
-func TestOnlyTheEvictionAPIEvicts(t *testing.T) {
-	for reason, want := range map[string]bool{"EvictionByEvictionAPI": true, corev1.PodReasonTerminationByKubelet: false} {
-		disrupted := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason}
-		pod := &corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{disrupted}}}
+func TestWhichDisruptionsAreNotTheFaultOfTheRevision(t *testing.T) {
+	for reasons, want := range map[struct{ condition, pod string }]bool{
+		{condition: "EvictionByEvictionAPI"}:                   true,
+		{condition: "PreemptionByScheduler"}:                   true,
+		{condition: "DeletionByTaintManager"}:                  true,
+		{condition: "DeletionByPodGC"}:                         true,
+		{condition: "TerminationByKubelet", pod: "Terminated"}: true,
+		{condition: "TerminationByKubelet", pod: "Preempting"}: true,
+		{condition: "TerminationByKubelet", pod: "Evicted"}:    false,
+		{condition: "TerminationByKubelet"}:                    false,
+	} {
+		disrupted := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reasons.condition}
+		pod := &corev1.Pod{Status: corev1.PodStatus{Reason: reasons.pod, Conditions: []corev1.PodCondition{disrupted}}}
 		kube.Slim(pod)
 		if got := memberPodFact(pod, 0).Evicted; got != want {
-			t.Errorf("%s counts as an eviction: %t", reason, got)
+			t.Errorf("%+v counts as an eviction: %t", reasons, got)
 		}
 	}
 }

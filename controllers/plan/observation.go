@@ -273,7 +273,7 @@ type Pod struct {
 	// NodeSilent is true if the node is unreachable, whether or not the member responds.
 	NodeSilent  bool
 	Terminating bool
-	Evicted     bool // the Eviction API has accepted its eviction
+	Evicted     bool // Kubernetes stops it through no fault of its revision, as in a drain, a preemption or a node shutdown
 	// TerminatingSince is when the deletion was requested: the deletion timestamp minus the grace period.
 	TerminatingSince time.Time
 	// Grace is terminationGracePeriodSeconds.

@@ -118,7 +118,7 @@ func leadsByEviction(o Observation, held, epoch int32) bool {
 	return !requested
 }
 
-// nextEvictedEpoch returns the last epoch of this trial whose updated leader the Eviction API has removed, as in a drain, or 0.
+// nextEvictedEpoch returns the last epoch of this trial whose updated leader was evicted, as in a drain, or 0.
 // The Pod may be gone before its successor is known, so the result is remembered.
 func (u Update) nextEvictedEpoch(o Observation) int32 {
 	id, epoch := o.Memory.Leader, o.Memory.Epoch
@@ -131,7 +131,8 @@ func (u Update) nextEvictedEpoch(o Observation) int32 {
 	return epoch
 }
 
-func (p *Pod) evicted() bool { return p != nil && p.Terminating && p.Evicted }
+// evicted reports whether an eviction has taken effect. The kubelet ends a Pod without deleting it.
+func (p *Pod) evicted() bool { return p != nil && p.Evicted && (p.Terminating || p.ended()) }
 
 // TrialCutShort returns the voter that the trial has just lost, if the trial has therefore ended early.
 func TrialCutShort(o Observation) (nodeID int32, cut bool) {

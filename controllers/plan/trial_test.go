@@ -309,6 +309,13 @@ func TestTheOperatorHandsOffAgainAfterTheNewLeaderWasEvicted(t *testing.T) {
 	}
 }
 
+func TestANodeShutdownDoesNotInterruptTheTrial(t *testing.T) {
+	shutDown := pods(func(p *Pod) { p.Terminating, p.Running, p.Phase = false, false, "Failed" }, 2)
+	if got := onTrial(leaderRemoved(), shutDown, evicted(2), leader(1)).update().Phase; got != Holding {
+		t.Errorf("the phase is %v, want %v", got, Holding)
+	}
+}
+
 func TestOnlyTheLossOfTheHeldVoterCutsTheTrialShort(t *testing.T) {
 	remembered := func(o *Observation) { o.Memory = Remember(*o) }
 	over := func(o *Observation) { o.Memory.LastLeaderChange = now.Add(-time.Hour) }
