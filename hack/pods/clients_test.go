@@ -74,14 +74,18 @@ func (c *clients) startTables(ctx context.Context) (string, error) {
 }
 
 func (c *clients) startKafkaClients(ctx context.Context) (string, error) {
-	shortCache := []string{"-Dsun.net.inetaddr.ttl=1", "-Dsun.net.inetaddr.negative.ttl=1"}
+	file := filepath.Join(c.t.TempDir(), "java.security") // as docs/platforms.md says
+	if err := os.WriteFile(file, []byte("networkaddress.cache.ttl=1\nnetworkaddress.cache.negative.ttl=1\n"), 0o600); err != nil {
+		return "", err
+	}
+	shortCache := "-Djava.security.properties=" + file
 	err := errors.Join(
 		c.startUncachedLoad(ctx),
 		c.startConsumer(ctx),
 		c.startJava(ctx, &stream{name: "Java producer"}),
-		c.startJava(ctx, &stream{name: "Java producer, JVM cache of 1 s"}, shortCache...),
+		c.startJava(ctx, &stream{name: "Java producer, JVM cache of 1 s"}, shortCache),
 		c.startJava(ctx, &stream{name: "Java consumer", consumes: true}),
-		c.startJava(ctx, &stream{name: "Java consumer, JVM cache of 1 s", consumes: true}, shortCache...),
+		c.startJava(ctx, &stream{name: "Java consumer, JVM cache of 1 s", consumes: true}, shortCache),
 	)
 	if err != nil {
 		return "", err
