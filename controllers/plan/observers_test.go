@@ -69,7 +69,8 @@ func TestObservers(t *testing.T) {
 			o: quiet(scale(1), noView), reason: v1alpha1.ReasonNoLeader, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
 		"removing an observer postpones the rollout's restart to a later reconcile": {
-			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{dryRun(2), DeletePod{"orders-1001", "u-1001", 1001}},
+			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers,
+			actions: []Action{dryRun(2), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer's PVC that is being deleted holds its place": {
 			o: quiet(deletingClaim(1001), noPod(1001)), reason: v1alpha1.ReasonClaimDeleting,

@@ -292,7 +292,8 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}, CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision}},
+			reason:  v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}, CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision}},
 		},
 		"a container that has just exited is left to the kubelet": {
 			o: quiet(upgrade(1000), pods(func(p *Pod) { p.Running, p.Ready = false, false }, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
@@ -305,7 +306,11 @@ func TestBrokenMembers(t *testing.T) {
 		},
 		"missing Pods are created together, without a quorum": {
 			o: quiet(noPod(0, 1, 2), noView), reason: v1alpha1.ReasonNoLeader,
-			actions: []Action{CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}, CreateMemberPod{NodeID: 1, Claim: "c1", Revision: newRevision}, CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision}},
+			actions: []Action{
+				CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision},
+				CreateMemberPod{NodeID: 1, Claim: "c1", Revision: newRevision},
+				CreateMemberPod{NodeID: 2, Claim: "c2", Revision: newRevision},
+			},
 		},
 		"members that are not ready are left alone": {
 			o: quiet(unready(0, 1, 2), noLeader), reason: v1alpha1.ReasonNoLeader,

@@ -257,7 +257,11 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		},
 		"one whose Pod a quota refuses shows nothing: another one goes first": {
 			o: quiet(upgrade(), noPod(1001), alike, refusedPod), reason: v1alpha1.ReasonReplacing,
-			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}, CheckPod{1000, "c1000", newRevision}, DeletePod{"orders-1000", "u-1000", 1000}},
+			actions: []Action{
+				CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision},
+				CheckPod{1000, "c1000", newRevision},
+				DeletePod{"orders-1000", "u-1000", 1000},
+			},
 		},
 		"not if that Pod is tried for the first time": {
 			o: quiet(upgrade(), noPod(1001), alike), reason: v1alpha1.ReasonCreatingMembers,
@@ -271,8 +275,11 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 			o: quiet(upgrade(), noPod(1000, 1001), func(o *Observation) {
 				o.Memory.WithoutPod, o.Revisions = []int32{1000}, []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
-			reason:  v1alpha1.ReasonCreatingMembers,
-			actions: []Action{CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision}, CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision}},
+			reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{
+				CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: newRevision},
+				CreateMemberPod{NodeID: 1000, Claim: "c1000", Revision: oldRevision},
+			},
 		},
 		"voters go first if a quota refuses the only observer": {
 			o: build(3, 1, upgrade(), noPod(1000), votersAlike, overQuota(1000)), reason: v1alpha1.ReasonReplacing,
