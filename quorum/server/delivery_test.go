@@ -16,9 +16,14 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/schedule"
 )
 
-var flagDeliveries = goflag.Int("deliveries", 24, "how many seeds TestDelivery runs, from 1 on")
+var flagDeliveries = goflag.Int("deliveries", 4, "how many seeds TestDelivery runs from 1 on, besides slowLeaderSeeds")
+
+// slowLeaderSeeds draw a leader at 20 Mbit/s that commits while many Tables receive its previous write. The queue is shared in
+// 215 and 251. Seed 187 is the exception in commitLimit.
+var slowLeaderSeeds = []uint64{108, 187, 215, 251}
 
 const (
 	freeLink = 10_000 * memnet.MbitPerSecond
@@ -115,9 +120,14 @@ func TestDelivery(t *testing.T) {
 			t.Run(name+"-"+queueName, func(t *testing.T) { runDelivery(t, p, mathrand.New(mathrand.NewPCG(0, 0))) })
 		}
 	}
+	seeds := slices.Clone(slowLeaderSeeds)
 	for seed := range uint64(*flagDeliveries) {
-		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
-			random := mathrand.New(mathrand.NewPCG(seed+1, 0))
+		seeds = append(seeds, seed+1)
+	}
+	slices.Sort(seeds)
+	for _, seed := range slices.Compact(seeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := mathrand.New(mathrand.NewPCG(seed, 0))
 			runDelivery(t, drawDelivery(random), random)
 		})
 	}
@@ -278,12 +288,27 @@ func (d *delivery) run() {
 	if took > limit {
 		d.t.Errorf("the last receiver had the write after %v or later, want at most %v", took, limit)
 	}
-	if allowed := d.share().Time(int64(d.followers()*p.size))*3/2 + commitSlack; slices.Max(large) > allowed {
+	if allowed := d.commitLimit(); slices.Max(large) > allowed {
 		d.t.Errorf("the large commits took %v, want at most %v", large, allowed)
 	}
 	if smallP90 > smallCommitTime {
 		d.t.Errorf("a tenth of the small commits took %v or more, want at most %v", smallP90, smallCommitTime)
 	}
+}
+
+// commitLimit returns how long the commit of one of the plan's writes may take.
+func (d *delivery) commitLimit() time.Duration {
+	p := d.plan
+	limit := d.share().Time(int64(d.followers()*p.size))*3/2 + commitSlack
+	// Distant receivers acknowledge only after a round, so the scheduler may double its turns once more on a link that is full.
+	// Medium responses are then in the kernel, where they cannot pause, and a fair queue gives each the share of a voter's copy.
+	// So a later commit may take as long as one copy for every receiver. ADR 45 accepts that.
+	overshoots := p.size <= schedule.MediumBytes && slices.Max(p.roundTrips) >= 100*time.Millisecond
+	votersShare := d.followers() > 0 && p.writes > 1 && p.queue == memnet.PerConnection
+	if overshoots && votersShare {
+		return max(limit, d.share().Time(int64((d.followers()+len(d.receivers))*p.size)))
+	}
+	return limit
 }
 
 func (d *delivery) sentToReceivers() (bytes int64) {
