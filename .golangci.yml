@@ -2,7 +2,7 @@
 version: "2"
 run:
   timeout: 20m
-  build-tags: [e2e, interop, realtime] # also lint the tests that do not run by default
+  build-tags: [e2e, interop, realtime, tools] # also lint the tests that do not run by default
 linters:
   default: none
   enable:

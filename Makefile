@@ -168,14 +168,19 @@ test-unit: ## Run all tests but the operator's envtest suite and the real-time t
 	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
 
 .PHONY: test-long
-test-long: ## Run the operator's long specs, and test-core
-	@$(MAKE) --no-print-directory test-envtest test-core LABELS=long
+test-long: ## Run the operator's long specs, test-core and test-tools
+	@$(MAKE) --no-print-directory test-envtest test-core test-tools LABELS=long
+
+.PHONY: test-tools
+test-tools: ## Test the push of an image and the download of an API server; this first compiles crane and setup-envtest
+	$(GO_TEST) -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the tests of storage and elections with more seeds, and those of the core with its expensive assertions
+test-core: ## Run the tests of storage, elections and readers with more seeds, and those of the core with its expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
-	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestDelivery$$/^[0-9]' -deliveries=24
+	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test(Delivery|ReadersSurviveChurn|EveryReaderAdvances)$$' \
+		-deliveries=24 -churns=4 -logs=12
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 # go tool ignores the build flags in GOFLAGS, so it would compile the standard library a second time.

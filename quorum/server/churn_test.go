@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	goflag "flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,10 +15,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
+var flagChurns = goflag.Uint64("churns", 1, "how many seeds TestReadersSurviveChurn runs")
+
 // Whatever happens to the members, each consumer has the next record within 15 s. The franz-go of go.mod never leaves a dead
 // observer by itself. make interop-versions checks the same with the other libraries, in real time.
 func TestReadersSurviveChurn(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range *flagChurns {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: 2})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	goflag "flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -16,9 +17,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
+var flagLogs = goflag.Uint64("logs", 4, "how many seeds TestEveryReaderAdvances runs")
+
 // The rule of fetch.Form holds for random logs, every Fetch version and any byte limit.
 func TestEveryReaderAdvances(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range *flagLogs {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := &randomLog{rand: rand.New(rand.NewPCG(seed, 1)), opaque: seed%4 == 3, newest: map[string]int64{}}
