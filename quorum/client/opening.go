@@ -43,6 +43,14 @@ func (m *member) openingState() (overdue, accepted bool) {
 	return overdue, accepted
 }
 
+// dialIsOverdue reports whether a member is late to accept a TCP connection.
+func (s *session) dialIsOverdue(address string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	overdue, accepted := s.member(address).openingState()
+	return overdue && !accepted
+}
+
 // cancelUnanswered cancels the connections on which the member has not spent anything yet, unless a request waits for them.
 func (m *member) cancelUnanswered() {
 	if m.awaitedFor(forLeader, forMove, forKgo) {

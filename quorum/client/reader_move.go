@@ -89,7 +89,7 @@ func (r *reader) continueMove(ctx context.Context) {
 	if r.move == nil {
 		return
 	}
-	got, done := r.move.await(ctx)
+	got, done := r.move.await(ctx, r.requester.session)
 	if !done {
 		return
 	}
@@ -109,17 +109,25 @@ func (r *reader) continueMove(ctx context.Context) {
 	r.stayUntil = time.Time{}
 }
 
-func (m *move) await(ctx context.Context) (got acquired, done bool) {
-	if len(m.result) > 0 {
-		return <-m.result, true
+// await waits through the move's pause, which is meant for a slow handshake. It gives up sooner if the member does not even accept
+// a connection, as when a DNS cache has its old address. The move itself goes on.
+func (m *move) await(ctx context.Context, s *session) (got acquired, done bool) {
+	for len(m.result) == 0 {
+		left := time.Until(m.pauseUntil)
+		if left <= 0 || ctx.Err() != nil {
+			return acquired{}, false
+		}
+		select {
+		case got = <-m.result:
+			return got, true
+		case <-time.After(min(left, probeInterval)):
+		case <-ctx.Done():
+		}
+		if s.dialIsOverdue(m.address) {
+			m.pauseUntil = time.Now()
+		}
 	}
-	select {
-	case got = <-m.result:
-		return got, true
-	case <-time.After(time.Until(m.pauseUntil)):
-	case <-ctx.Done():
-	}
-	return acquired{}, false
+	return <-m.result, true
 }
 
 // use replaces the reader's connection. The old one is not simply released, because its member would take the next reader on it for

@@ -17,6 +17,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -362,6 +363,25 @@ func TestStandbyThatDiedSilentlyCostsOneAttempt(t *testing.T) {
 		s.readsAt().Kill()
 		if longest := staleness(t, q, writer, 5*time.Second, s); longest > 3*time.Second {
 			t.Errorf("the table was %v behind, want at most the timeout of one attempt", longest)
+		}
+	})
+}
+
+// In a rolling update, the table's member stops while a DNS cache still has the old address of the one that restarted before.
+func TestTableDoesNotWaitForAMemberThatItCannotReach(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3, Observers: 2}, func(t *testing.T, q *memquorum.Quorum) {
+		writer, s := openTable(t, q, q.Net.Dial, ""), settledSidecar(t, q, "")
+		own, restarted := s.readsAt(), s.standby(t)
+		restarted.Stop()
+		time.Sleep(time.Second)
+		q.Net.Cut(memnet.Loopback, restarted.IP, false)
+		restarted.Start()
+		time.Sleep(15 * time.Second)
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		stopping.Go(func() { own.Stop() })
+		if longest := staleness(t, q, writer, 10*time.Second, s); longest > 500*time.Millisecond {
+			t.Errorf("the table was %v behind, want less than the timeout of a dial", longest)
 		}
 	})
 }
