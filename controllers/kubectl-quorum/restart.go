@@ -24,7 +24,7 @@ const restartManager = "quorum-restart"
 func newRestart(c *cluster) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restart NAME",
-		Short: "Restart all members, one at a time",
+		Short: "Restart all members in a rolling update",
 		Long: `Request a rolling restart of all members, by setting spec.rollout.restartedAt. The operator restarts one member at a
 time, and the leader hands off first. The command does not wait for that, but prints the operator's first report.`,
 		Example: "  kubectl quorum restart orders",
