@@ -57,6 +57,8 @@ var fieldChanges = map[string]struct {
 	"observers.config":      {applied, `observers: {config: {max.connections: "500"}}`},
 	"observers.podTemplate": {applied, `observers: {podTemplate: {metadata: {labels: {a: b}}}}`},
 
+	"observers.maxUnavailable": {immediate, `observers: {maxUnavailable: 2}`}, // the PDB of a single observer stays as it is
+
 	"storage.size":             {applied, `storage: {size: 2Gi}`},
 	"storage.storageClassName": {immediate, `storage: {storageClassName: other}`},
 	"storage.accessMode":       {immediate, `storage: {accessMode: ReadWriteOncePod}`},
