@@ -19,13 +19,13 @@ func dnsCached(o *Observation) {
 }
 
 // moved gives these members replaced Pods, which got their addresses this many seconds ago.
-func moved(seconds time.Duration, ids ...int32) change {
-	return pods(func(p *Pod) { p.Replacement, p.AddressSince = true, now.Add(-seconds*time.Second) }, ids...)
+func moved(seconds int, ids ...int32) change {
+	return pods(func(p *Pod) { p.Replacement, p.AddressSince = true, now.Add(-time.Duration(seconds)*time.Second) }, ids...)
 }
 
 // votersClosedFor closes the voters' PDB until this many seconds from now.
-func votersClosedFor(seconds time.Duration) change {
-	return func(o *Observation) { o.Budgets[1].ClosedUntil = now.Add(seconds * time.Second) }
+func votersClosedFor(seconds int) change {
+	return func(o *Observation) { o.Budgets[1].ClosedUntil = now.Add(time.Duration(seconds) * time.Second) }
 }
 
 func TestWhenDrainsWait(t *testing.T) {

@@ -54,7 +54,10 @@ func TestAReaderDoesNotStayOnItsConnectionToTheFormerCluster(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		keys := ""
-		for r := range log.Records(ctx, ReadOptions{}) {
+		for r, err := range log.Records(ctx, ReadOptions{}) {
+			if err != nil { // the read ends with one, at the latest at its deadline
+				break
+			}
 			keys += string(r.Key)
 			followCluster(log.requester.session, "restored", q.addresses[0])
 		}

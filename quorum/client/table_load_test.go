@@ -112,7 +112,8 @@ func TestTableJudgesAGapByTheSnapshotsTombstones(t *testing.T) {
 		"one may have":       {script: []fetchStep{loadsA, skipsToZ(fetchStep{from: 1, scan: fromSnapshot(10, 2)}), loadsOnlyZ}, want: "z"},
 		"all keys are newer": {script: []fetchStep{inSnapshot, skipsToZ(fetchStep{from: 1, scan: fromSnapshot(10, 6)})}, want: "a z"},
 		"one key is from an older snapshot": {want: "z", script: []fetchStep{
-			inSnapshot, {from: 1, batches: batchesAt(1, "b"), end: 10, scan: fromSnapshot(4, 0)},
+			inSnapshot,
+			{from: 1, batches: batchesAt(1, "b"), end: 10, scan: fromSnapshot(4, 0)},
 			skipsToZ(fetchStep{from: 2, scan: fromSnapshot(10, 6)}), loadsOnlyZ,
 		}},
 		"there may have been a recovery": {want: "z", script: []fetchStep{

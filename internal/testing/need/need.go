@@ -49,7 +49,7 @@ func report(test, reason string) error {
 	if name == "" {
 		return nil
 	}
-	list, err := os.OpenFile(filepath.Clean(name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	list, err := os.OpenFile(filepath.Clean(name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600) //nolint:gosec // the Makefile names this file
 	if err != nil {
 		return err
 	}
