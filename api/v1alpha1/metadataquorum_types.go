@@ -161,7 +161,7 @@ type MetadataQuorumSpec struct {
 	PodTemplate *runtime.RawExtension `json:"podTemplate,omitempty"`
 
 	// Paused stops the operator from changing anything except the status. Members keep running. Only a change
-	// of storage.whenDeleted to Retain still takes effect. Default: false.
+	// of storage.whenDeleted to Retain still takes effect, and a closed PDB still opens. Default: false.
 	// +optional
 	Paused *bool `json:"paused,omitempty"`
 
@@ -334,8 +334,8 @@ type LogSpec struct {
 
 // RolloutSpec configures rolling updates.
 type RolloutSpec struct {
-	// Strategy selects how members are updated. InPlace restarts one member at a time on its existing
-	// volume, the leader last. Default: InPlace.
+	// Strategy selects how members are updated. InPlace restarts each member on its existing volume: voters one
+	// at a time, the leader last, and observers as observers.maxUnavailable allows. Default: InPlace.
 	// +optional
 	Strategy *RolloutStrategy `json:"strategy,omitempty"`
 	// Handoff sets time limits for the leadership handoff that precedes the leader's restart.

@@ -49,7 +49,7 @@ backslash written as ` + "`\\\\`" + `. It can be up to 1 MiB, in UTF-8 or in UTF
 by that environment variable. An empty value counts as not set. If a key is unknown or missing, or a value is wrong, the member
 does not start, and one line names the key, its value and what is allowed.
 
-TLS and authentication are configured in a separate file, which the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
+TLS and authentication are configured in a separate file, which ` + "`--access-file`" + ` or the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
 names. See [TLS](standalone.md#tls). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
 while the member runs.
 
