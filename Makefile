@@ -293,7 +293,7 @@ bench-programs: ## Build the programs that make bench-release runs
 	go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2
 
 .PHONY: bench-release
-bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=24 (root)
+bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=45 (root)
 	@hack/bench/release
 
 .PHONY: bench-scans

@@ -260,6 +260,14 @@ func (c *cluster) catchUp(ctx context.Context, members ...*member) error {
 	return nil
 }
 
+func (c *cluster) pids() []int {
+	var pids []int
+	for _, m := range c.members {
+		pids = append(pids, m.process.Pid)
+	}
+	return pids
+}
+
 // after is the voter that comes n places after m.
 func (c *cluster) after(m *member, n int) *member { return c.members[(m.ID+n)%voters] }
 

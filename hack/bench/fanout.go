@@ -3,8 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"os"
 	"time"
+)
+
+var (
+	idleMembers = unit{"idle-members-millicores", "all members without writes, millicores"}
+	idleClients = unit{"idle-clients-millicores", "all readers without writes, millicores"}
 )
 
 // watchable is a system with readers that follow all writes.
@@ -35,6 +42,7 @@ func fanoutScenarios() []scenario {
 			[]row{
 				show(deliveryP50, belowEtcd), show(deliveryP99, belowEtcd), show(deliveryAll), show(p99), show(leaderCPU, leader...),
 				show(readerCPU, eachCPU...), show(cpu), show(clientCPU), show(memory), show(observerMemory), show(readerMemory, perReader...),
+				show(idleMembers), show(idleClients),
 			},
 		}
 	}
@@ -74,16 +82,39 @@ func fanout(readers, perSecond int) measurement {
 			}
 			before := residentKiB(serving)
 			var after int64
-			f, err := besideFollowers(ctx, l, readers, read, 2*c.options.duration, func() { after = residentKiB(serving) })
+			var idle figures
+			f, err := besideFollowers(ctx, l, readers, read, 2*c.options.duration, func() {
+				after = residentKiB(serving)
+				if readers == idleReaders {
+					l.stop()
+					idle = idleCost(ctx, c)
+				}
+			})
 			if err != nil {
 				return nil, err
 			}
+			maps.Copy(f, idle)
 			f[readerMemory] = float64(after-before) / float64(readers)
 			if s.observers > 0 {
 				f[readerCPU] = f[observerCPU] / float64(readers)
 			}
 			return f, nil
 		})(ctx, c)
+	}
+}
+
+// idleReaders is the size of the fleet whose cost without writes is measured too.
+const idleReaders = 1000
+
+// idleCost measures the CPU time of the members and of this process, which runs the readers.
+func idleCost(ctx context.Context, c *cluster) figures {
+	pause(ctx, 500*time.Millisecond) // until the readers have the last write
+	began, members, self := now(), usageOf(c.pids()...), usageOf(os.Getpid())
+	pause(ctx, 5*time.Second) // franz-go fetches once in this time
+	seconds := (now() - began).Seconds()
+	return figures{
+		idleMembers: milliseconds(usageOf(c.pids()...).cpu-members.cpu) / seconds,
+		idleClients: milliseconds(usageOf(os.Getpid()).cpu-self.cpu) / seconds,
 	}
 }
 

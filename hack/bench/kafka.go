@@ -52,6 +52,9 @@ func newProducer(addresses []string, w workload, security ...kgo.Opt) (client, e
 	if w.faults {
 		options = append(options, quickTimeouts...)
 	}
+	if w.overhead > 0 {
+		options = append(options, kgo.RequestTimeoutOverhead(w.overhead))
+	}
 	kafka, err := kgo.NewClient(append(options, security...)...)
 	return producer{kafka}, err
 }

@@ -28,6 +28,7 @@ type workload struct {
 	keys             int64
 	prefixes         int           // the keys take turns among so many of appPrefix; 0: they are bare numbers
 	codec            string        // of franz-go's producer; empty: none
+	overhead         time.Duration // franz-go's RequestTimeoutOverhead; 0: as usual
 	interval         time.Duration // between the starts of a writer's appends; 0: none
 	settle           time.Duration // added to the warm-up
 	total            int64         // the writers stop after this many values; 0: no limit
@@ -98,13 +99,13 @@ func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*lo
 	ctx, cancel := context.WithCancel(ctx)
 	l := &load{workload: w, cluster: c, leader: leader, acked: make([]span, 0, 1<<19)}
 	var clients []client
-	l.stop = func() {
+	l.stop = sync.OnceFunc(func() {
 		cancel()
 		for _, each := range clients {
 			each.close()
 		}
 		l.running.Wait()
-	}
+	})
 	for range w.clients {
 		each, err := c.system.connect(c, leader, w)
 		if err != nil {
@@ -198,10 +199,7 @@ func (l *load) measure(ctx context.Context) (figures, error) {
 
 // during returns the figures of the appends that are acknowledged while wait runs.
 func (l *load) during(wait func()) (figures, error) {
-	var pids []int
-	for _, m := range l.cluster.members {
-		pids = append(pids, m.process.Pid)
-	}
+	pids := l.cluster.pids()
 	look := func() (all, leader, self usage) {
 		return usageOf(pids...), usageOf(l.leader.process.Pid), usageOf(os.Getpid())
 	}

@@ -65,7 +65,7 @@ func parseFlags() *options {
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
 	flag.IntVar(&o.sharedMB, "shared-mb", 100, "size of the other keys in the family shared")
-	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load writes and loads")
+	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load and table=rest write and load")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")

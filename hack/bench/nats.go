@@ -58,7 +58,8 @@ func (nats) state(ctx context.Context, m *member) (state, error) {
 }
 
 func dialNATS(m *member) (jetstream.JetStream, error) {
-	conn, err := natsclient.Connect(m.Client, natsclient.Timeout(time.Minute))
+	// The client learns the other members from this one. It reconnects as eagerly as those of the other systems.
+	conn, err := natsclient.Connect(m.Client, natsclient.Timeout(time.Minute), natsclient.ReconnectWait(retryBackoff), natsclient.ReconnectJitter(0, 0))
 	if err != nil {
 		return nil, err
 	}

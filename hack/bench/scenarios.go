@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 type scenario struct {
@@ -31,6 +32,8 @@ var (
 	onlyOurs  = []kind{oursKind}
 )
 
+func withNATS(kinds []kind) []kind { return append(slices.Clone(kinds), natsKind) }
+
 // droppedScenario needs a network namespace for each voter.
 const droppedScenario = "gap=dropped"
 
@@ -39,7 +42,11 @@ func peerScenarios() []scenario {
 	least, plaintext := cell{entrant: string(floorKind)}, cell{entrant: string(oursKind)}
 	tlsLatency, tlsRate := atMost(1.15, plaintext).of(tlsKind), atLeast(0.85, plaintext).of(tlsKind)
 	writers := func(name, title string, w workload, rows ...row) scenario {
-		return scenario{name, title, everybody, stage{workload: w}.then(commits), rows}
+		kinds := everybody
+		if w.batch == 1 { // a bucket of NATS has no transactions
+			kinds = withNATS(kinds)
+		}
+		return scenario{name: name, title: title, kinds: kinds, measure: stage{workload: w}.then(commits), rows: rows}
 	}
 	observers := func(n int, goals ...goal) scenario {
 		return scenario{
@@ -50,6 +57,8 @@ func peerScenarios() []scenario {
 	}
 	unobserved := atMost(1.05, cell{scenario: "observers=0"})
 	unnoticed := []row{show(gap, atMost(1, cell{unit: quietGap})), show(quietGap)}
+	shortOverhead := faultWorkload()
+	shortOverhead.overhead = 250 * time.Millisecond
 	return []scenario{
 		writers("writers=1", "1 writer", usual(1, 1),
 			show(p50, atMost(0.95, hashi).of(bareKind), atMost(1.2, least), tlsLatency), show(p99, atMost(1, hashi)), show(p999),
@@ -63,7 +72,7 @@ func peerScenarios() []scenario {
 		observers(0), observers(3, unobserved), observers(10, unobserved),
 		{"join=snapshot", "an empty disk joins from a snapshot", joining, join(fromSnapshot), []row{show(joinRate, atLeast(600, cell{}))}},
 		{"join=log", "an empty disk joins from the log", joining, join(fromLog), []row{show(joinRate, atLeast(900, cell{}))}},
-		{"gap=kill", "kill -9 of the leader", electing, gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
+		{"gap=kill", "kill -9 of the leader", withNATS(electing), gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
 		{
 			droppedScenario, "the leader's packets are dropped", electing, droppedGap,
 			[]row{show(gap, atMost(1200, cell{}), atMost(1, cell{entrant: string(etcdKind)}))},
@@ -72,6 +81,10 @@ func peerScenarios() []scenario {
 		{
 			"gap=silent1s", "the same, with a timeout of 1 s for all", electing, gapOf(freeze, "controller.quorum.fetch.timeout.ms=1000"),
 			[]row{show(gap, atMost(1, cell{entrant: string(etcdKind)}).of(bareKind))},
+		},
+		{
+			name: "gap=silent-overhead", title: "frozen, with a RequestTimeoutOverhead of 250 ms", kinds: onlyOurs,
+			measure: gapUnder(shortOverhead, freeze), rows: []row{show(gap)},
 		},
 		{"gap=sigterm", "SIGTERM to the leader", electing, gapOf(stopBy(syscall.SIGTERM)), unnoticed},
 		{"gap=handoff", "asked handoff", electing, gapOf(handOver), unnoticed},

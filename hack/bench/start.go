@@ -24,6 +24,7 @@ func startScenarios() []scenario {
 	return []scenario{
 		of("start=100m", "tables behind a Service, voters at 100m", restart{readers: 500, millicores: 100}),
 		of("start=1000", "tables behind a Service, no limit, 2 observers", restart{readers: 1000, observers: 2}),
+		of("start=5000", "the same, 5,000 tables", restart{readers: 5000, observers: 2}),
 	}
 }
 

@@ -45,6 +45,7 @@ func tableScenarios() []scenario {
 		{"table=cas16", "compare-and-set, 16 writers on 16 keys", kinds, onStores(16, 16, true), rows},
 		{"table=cas16hot", "compare-and-set, 16 writers on one key", kinds, onStores(16, 1, true), rows},
 		{"table=load", "load all keys, each written 50 times", kinds, loadKeys, loads},
+		{name: "table=rest", title: "load all keys, each written once", kinds: kinds, measure: loadAtRest, rows: loads[:1]},
 	}
 }
 
@@ -158,6 +159,29 @@ func loadKeys(ctx context.Context, c *cluster) (figures, error) {
 	return figures{loadTime: first, laterLoad: later}, err
 }
 
+// loadAtRest writes each key once, and returns the median of five loads.
+func loadAtRest(ctx context.Context, c *cluster) (figures, error) {
+	leader, err := c.up(ctx, earlyElection)
+	if err != nil {
+		return nil, err
+	}
+	w := usual(32, 100)
+	w.keys = int64(c.options.tableKeys)
+	w.total = w.keys
+	w.valueBytes = 100
+	if err := writeAll(ctx, c, leader, w); err != nil {
+		return nil, err
+	}
+	pause(ctx, time.Second)
+	times := make([]float64, 5)
+	for i := range times {
+		if times[i], err = timeLoad(ctx, c, leader); err != nil {
+			return nil, err
+		}
+	}
+	return figures{loadTime: quantile(times, 0.5)}, nil
+}
+
 // timeLoad returns how many milliseconds a new client takes to get all current values.
 func timeLoad(ctx context.Context, c *cluster, leader *member) (float64, error) {
 	began := now()
@@ -177,8 +201,8 @@ func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (keyVal
 	return tableStore{t}, err
 }
 
-func (quorum) loadAll(ctx context.Context, c *cluster, leader *member) (int, error) {
-	t, err := openTable(ctx, c, leader)
+func (quorum) loadAll(ctx context.Context, _ *cluster, leader *member) (int, error) {
+	t, err := new(quorumclient.Client).OpenTable(ctx, []string{leader.Client}, quorumclient.TableOptions{})
 	if err != nil {
 		return 0, err
 	}

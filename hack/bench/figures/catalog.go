@@ -26,9 +26,9 @@ var (
 	nats      = column{system: "nats", title: "NATS"}
 	hashicorp = column{system: "hashicorp", title: "hashicorp/raft"}
 
-	writerColumns = []column{withFranzGo, etcd, hashicorp}
+	writerColumns = []column{withFranzGo, etcd, nats, hashicorp}
 	fanoutColumns = []column{tablesSystem, withConsumers, etcd, nats}
-	gapColumns    = []column{tablesSystem, withFranzGo, etcd}
+	gapColumns    = []column{tablesSystem, withFranzGo, etcd, nats}
 	tableColumns  = []column{withTables, etcd}
 )
 
@@ -56,6 +56,9 @@ func (r row) asRate() row {
 
 var readerCounts = []int{10, 100, 1000, 5000}
 
+// fullRateReadersMax is the largest fleet that gets ten writes a second. A larger one gets one.
+const fullRateReadersMax = 1000
+
 // series is one figure of the family fanout, by the number of readers.
 type series func(readers int) row
 
@@ -82,6 +85,9 @@ var (
 	readersWrite = byReaders("p99-ms", "Write latency beside %s readers, p99, ms")
 	leaderCPU    = byReaders("leader-us/value", "Leader's CPU per write with %s readers, ms").inThousands()
 	membersCPU   = byReaders("cpu-us/value", "All members' CPU per write with %s readers, ms").inThousands()
+	clientsCPU   = byReaders("client-us/value", "All clients' CPU per write with %s readers, ms").inThousands()
+	idleMembers  = byReaders("idle-members-millicores", "All members' CPU with %s idle readers, millicores")
+	idleClients  = byReaders("idle-clients-millicores", "All clients' CPU with %s idle readers, millicores")
 	leaderMemory = byReaders("leader-MiB", "Leader's memory with %s readers, MiB")
 	observerRAM  = byReaders("observer-MiB", "An observer's memory with %s readers, MiB")
 
@@ -139,16 +145,21 @@ var tables = []table{
 	}},
 	{name: "start", rows: []row{
 		start,
-		figure(tableColumns, "restart=5000", "first-ms", "Time until 5,000 new readers are current, s").inThousands(),
+		figure(tableColumns, "start=5000", "first-ms", "Time until 5,000 new readers are current, s").inThousands(),
 		figure(tableColumns, "start=100m", "first-ms", "Time until 500 new readers are current, with voters at 100m of CPU, s").inThousands(),
 		figure(tableColumns, "shared=rewrites", "rewritten-ms", "50 readers load 1 MB that was rewritten 19 times, ms"),
+		figure(tableColumns, "table=rest", "load-ms", "One reader loads 100,000 keys at rest, ms"),
 		figure(tableColumns, "table=load", "load-ms", "One reader loads 10,000 keys right after 500,000 writes, ms"),
 		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
 	}},
-	{name: "pauses", rows: []row{rolled, killed, dropped, frozen}},
+	{name: "pauses", rows: []row{
+		rolled, killed, dropped, frozen,
+		figure(gapColumns, "gap=silent-overhead", "gap-ms", "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
+	}},
 	{name: "updates", rows: slices.Concat(staleness, inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false))},
 	{name: "cost", rows: []row{
-		membersCPU(10), membersCPU(1000), membersCPU(5000), leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),
+		membersCPU(10), membersCPU(1000), membersCPU(5000), clientsCPU(1000), idleMembers(1000), idleClients(1000),
+		leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),
 	}},
 	{name: "write-cost", rows: []row{
 		figure(writerColumns, "writers=1", "cpu-us/value", "All members' CPU per write with one writer, µs"),
@@ -157,8 +168,20 @@ var tables = []table{
 	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
 }
 
-// highlights are the rows of the README, each with the first of its columns, etcd and NATS.
-var highlights = slices.Concat([]row{latency, throughput, delivery(1000), membersCPU(1000), start, killed, dropped, frozen}, staleness)
+// highlight is a row of the README, with one of our clients beside etcd and NATS.
+type highlight struct {
+	row  row
+	ours column
+}
+
+// highlights must include the figure in which a peer is furthest ahead, and each needs three rounds. A test checks both.
+var highlights = []highlight{
+	{row: killed, ours: tablesSystem},
+	{row: dropped, ours: tablesSystem},
+	{row: frozen, ours: withFranzGo},
+	{row: throughput, ours: withFranzGo},
+	{row: delivery(100), ours: tablesSystem},
+}
 
 // operatorRows are the figures of `make bench-operator`.
 var operatorRows = []row{

@@ -27,7 +27,7 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 --- FAIL: BenchmarkLog/gap=silent/system=ours too slow`)
 	want := `| Measurement | quorum, Tables | quorum, franz-go | etcd | Rounds |
 |---|--:|--:|--:|--:|
-| Write pause when the leader's process crashes, ms | 20 | – | 1,200 (failed in some rounds) | 3 |
+| Write pause when the leader's process crashes, ms | 20 (10–90) | – | 1,200 (failed in some rounds) | 3 |
 | Write pause when the leader's process hangs, ms | – | too slow | – | 1 |
 `
 	if diff := cmp.Diff(want, r.blocks()["pauses"]); diff != "" {
@@ -57,8 +57,35 @@ BenchmarkLog/start=1000/system=etcd 1 7000 first-ms`)
 | Time until all of 100 readers have a write, ms | Kafka consumers | NATS | 40 | 10 | 4.0 |
 | Writes per second with 256 writers | franz-go | hashicorp/raft | 100 | 200 | 2.0 |
 `
-	if diff := cmp.Diff(want, r.behind(8)); diff != "" {
+	if diff := cmp.Diff(want, r.behind()); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestOverlappingRangesAreNoDeficit(t *testing.T) {
+	r := parsed(t, `
+BenchmarkLog/writers=1/system=ours 1 1 p50-ms
+BenchmarkLog/writers=1/system=ours 1 9 p50-ms
+BenchmarkLog/writers=1/system=etcd 1 2 p50-ms`)
+	if got := r.behind(); got != "" {
+		t.Errorf("got %s, want no row", got)
+	}
+}
+
+func TestHighlightsHaveThreeRoundsAndOurWorstFigure(t *testing.T) {
+	r, err := readResults("../results")
+	if err != nil {
+		t.Fatal(err)
+	}
+	worst, shown := r.allDeficits()[0], false
+	for _, h := range highlights {
+		shown = shown || (h.row.label == worst.row.label && h.ours == worst.ours)
+		if rounds := len(r.sorted(h.row, h.ours.system)); rounds < 3 {
+			t.Errorf("%q has %d rounds, want at least 3", h.row.label, rounds)
+		}
+	}
+	if !shown {
+		t.Errorf("add %q with %s to the highlights: %s is %.1f times better", worst.row.label, worst.ours.client, worst.peer.title, worst.factor)
 	}
 }
 

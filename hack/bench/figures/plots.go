@@ -6,6 +6,7 @@ import (
 	"html"
 	"image/color"
 	"math"
+	"slices"
 	"strings"
 
 	"gonum.org/v1/plot"
@@ -17,15 +18,24 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 )
 
+// chart is a picture with one plot, or with several side by side that share their vertical scale and legend.
 type chart struct {
-	file, title string
-	draw        func(*plot.Plot, *results) error
+	file   string
+	panels []panel
+}
+
+type panel struct {
+	title string
+	draw  func(*plot.Plot, *results) error
 }
 
 var charts = []chart{
-	{file: "leader-cpu.svg", title: "The leader's CPU time per write", draw: leaderCPU.drawLines},
-	{file: "delivery.svg", title: "Time until all readers have a write", draw: delivery.drawLines},
-	{file: "write-pause.svg", title: "Longest write pause", draw: drawPauses},
+	{file: "leader-cpu.svg", panels: []panel{
+		{title: "The leader's CPU per write", draw: leaderCPU.drawLines},
+		{title: "All members' CPU per write", draw: membersCPU.drawLines},
+	}},
+	{file: "delivery.svg", panels: []panel{{title: "Time until all readers have a write", draw: delivery.drawLines}}},
+	{file: "write-pause.svg", panels: []panel{{title: "Longest write pause: median and range", draw: drawPauses}}},
 }
 
 // ink is a color for light pages, and its replacement on dark ones.
@@ -64,9 +74,9 @@ func setStyle(size vg.Length, styles ...*text.Style) {
 	}
 }
 
-const width, height, margin, legendWidth = 600, 280, 10, 195 // in points
+const width, height, margin, legendWidth = 680, 280, 10, 195 // in points
 
-func (c chart) render(r *results) (string, error) {
+func (c panel) plot(r *results) (*plot.Plot, error) {
 	p := plot.New()
 	p.Title.Text, p.Title.Padding = c.title, margin
 	p.BackgroundColor = color.Transparent
@@ -79,17 +89,33 @@ func (c chart) render(r *results) (string, error) {
 	grid := plotter.NewGrid()
 	grid.Vertical.Color, grid.Horizontal.Color = ruling, ruling
 	p.Add(grid)
-	if err := c.draw(p, r); err != nil {
-		return "", err
+	return p, c.draw(p, r)
+}
+
+func (c chart) render(r *results) (string, error) {
+	var plots []*plot.Plot
+	low, high := math.Inf(1), math.Inf(-1)
+	for _, each := range c.panels {
+		p, err := each.plot(r)
+		if err != nil {
+			return "", err
+		}
+		plots = append(plots, p)
+		low = min(low, p.Y.Min)
+		high = max(high, p.Y.Max)
 	}
 
 	svg := vgsvg.New(width, height)
 	page := draw.New(svg)
 	page.SetColor(paper) // a page's theme can differ from the browser's, so the plot has its own background
 	page.Fill(page.Path())
-	legend := p.Legend // beside the plot, where it can hide no point
-	p.Legend = plot.NewLegend()
-	p.Draw(draw.Crop(page, margin, -legendWidth, margin, -margin))
+	legend := plots[0].Legend // beside the plots, where it can hide no point
+	tiles := draw.Tiles{Rows: 1, Cols: len(plots), PadX: 2 * margin}
+	for i, p := range plots {
+		p.Legend = plot.NewLegend()
+		p.Y.Min, p.Y.Max = low, high
+		p.Draw(tiles.At(draw.Crop(page, margin, -legendWidth, margin, -margin), i, 0))
+	}
 	legend.Top, legend.Left, legend.Padding = true, true, 6
 	legend.Draw(draw.Crop(page, width-legendWidth+margin, 0, 0, -4*margin))
 	var out strings.Builder
@@ -101,8 +127,12 @@ func (c chart) render(r *results) (string, error) {
 
 // head is the title for screen readers, and the style sheet that vgsvg cannot write.
 func (c chart) head() string {
+	var titles []string
+	for _, each := range c.panels {
+		titles = append(titles, each.title)
+	}
 	var s strings.Builder
-	fmt.Fprintf(&s, "<title>%s</title>\n<style>\n", html.EscapeString(c.title))
+	fmt.Fprintf(&s, "<title>%s</title>\n<style>\n", html.EscapeString(strings.Join(titles, ". ")))
 	s.WriteString("text { font-family: Helvetica, Arial, \"Liberation Sans\", sans-serif !important }\n@media (prefers-color-scheme: dark) {\n")
 	for _, i := range inks {
 		for _, property := range []string{"fill", "stroke"} {
@@ -116,13 +146,16 @@ var errNoResults = errors.New("the results have none of its figures: run make be
 
 // logarithmic starts the axis at a power of ten, and leaves some room after the largest value.
 func logarithmic(axis *plot.Axis, label string) {
-	low := int(math.Floor(math.Log10(axis.Min)))
-	axis.Min, axis.Max = math.Pow10(low), 2*axis.Max
-	var ticks plot.ConstantTicks
-	for power := low; math.Pow10(power) <= axis.Max; power++ {
-		ticks = append(ticks, plot.Tick{Value: math.Pow10(power), Label: strings.TrimSuffix(number(math.Pow10(power)), ".0")})
+	axis.Min, axis.Max = math.Pow10(int(math.Floor(math.Log10(axis.Min)))), 2*axis.Max
+	axis.Scale, axis.Tick.Marker, axis.Label.Text = plot.LogScale{}, plot.TickerFunc(powersOfTen), label
+}
+
+func powersOfTen(low, high float64) []plot.Tick {
+	var ticks []plot.Tick
+	for value := low; value <= high; value *= 10 {
+		ticks = append(ticks, plot.Tick{Value: value, Label: strings.TrimSuffix(number(value), ".0")})
 	}
-	axis.Scale, axis.Tick.Marker, axis.Label.Text = plot.LogScale{}, ticks, label
+	return ticks
 }
 
 const millisecondsLabel = "ms, log scale"
@@ -143,6 +176,8 @@ func (s series) drawLines(p *plot.Plot, r *results) error {
 		if err != nil {
 			return err
 		}
+		// A line joins only points with the same write rate.
+		line.XYs = slices.DeleteFunc(slices.Clone(points), func(p plotter.XY) bool { return p.X > fullRateReadersMax })
 		dots.GlyphStyle = glyphs[c.system]
 		line.Color, line.Width = dots.Color, 1.5
 		p.Add(line, dots)
@@ -169,9 +204,17 @@ func drawPauses(p *plot.Plot, r *results) error {
 	for i, c := range gapColumns {
 		var points plotter.XYs
 		for y, event := range events {
-			if value, _ := r.median(event, c.system); value > 0 {
-				points = append(points, plotter.XY{X: value, Y: float64(y) + float64(1-i)/5}) // apart, so that equal values stay visible
+			value, _ := r.median(event, c.system)
+			if value <= 0 {
+				continue
 			}
+			level := float64(y) + (1.5-float64(i))/6 // apart, so that equal values stay visible
+			points = append(points, plotter.XY{X: value, Y: level})
+			rounds := r.sorted(event, c.system)
+			p.Add(&plotter.Line{
+				XYs:       plotter.XYs{{X: rounds[0], Y: level}, {X: rounds[len(rounds)-1], Y: level}},
+				LineStyle: draw.LineStyle{Color: glyphs[c.system].Color, Width: 1.5},
+			})
 		}
 		if len(points) == 0 {
 			continue

@@ -92,15 +92,27 @@ func turnOf(name string) turn {
 	return turn{scenario: scenario, system: system}
 }
 
-// median returns the row's figure for a system, in the row's own unit.
+// sorted returns the row's figure in each round of a system, in the row's own unit.
+func (r *results) sorted(of row, system string) []float64 {
+	values := slices.Sorted(slices.Values(r.values[turn{scenario: of.scenario, system: system}][of.unit]))
+	if of.thousands {
+		for i := range values {
+			values[i] /= 1000
+		}
+	}
+	return values
+}
+
 func (r *results) median(of row, system string) (value float64, measured bool) {
-	sorted := slices.Sorted(slices.Values(r.values[turn{scenario: of.scenario, system: system}][of.unit]))
-	if len(sorted) == 0 {
+	values := r.sorted(of, system)
+	if len(values) == 0 {
 		return 0, false
 	}
-	value = (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-	if of.thousands {
-		value /= 1000
-	}
-	return value, true
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
+}
+
+// overlap reports whether the ranges of two systems' rounds have a value in common.
+func (r *results) overlap(of row, one, other column) bool {
+	a, b := r.sorted(of, one.system), r.sorted(of, other.system)
+	return len(a) > 0 && len(b) > 0 && a[0] <= b[len(b)-1] && b[0] <= a[len(a)-1]
 }

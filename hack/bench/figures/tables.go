@@ -12,12 +12,11 @@ import (
 // blocks returns the Markdown for each marker. A block without results is empty.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
-		"setup":        r.machine() + r.versions(),
-		"machine":      r.machine(),
-		"highlights":   r.highlights(),
-		"behind":       r.behind(math.MaxInt),
-		"behind-short": r.behind(3),
-		"operator":     r.operator(),
+		"setup":      r.machine() + r.versions(),
+		"machine":    r.machine(),
+		"highlights": r.highlights(),
+		"behind":     r.behind(),
+		"operator":   r.operator(),
 	}
 	for _, t := range tables {
 		blocks[t.name] = r.table(t)
@@ -41,17 +40,23 @@ const notMeasured = "–"
 func (r *results) cell(of row, c column) string {
 	t := turn{scenario: of.scenario, system: c.system}
 	value, measured := r.median(of, c.system)
-	switch failure := r.failures[t]; {
-	case !measured:
-		return cmp.Or(failure, notMeasured)
-	case failure != "":
-		return fmt.Sprintf("%s (%s in some rounds)", number(value), failure)
+	if !measured {
+		return cmp.Or(r.failures[t], notMeasured)
 	}
-	return number(value)
+	text := number(value)
+	if rounds := r.sorted(of, c.system); len(rounds) > 1 {
+		text += fmt.Sprintf(" (%s–%s)", number(rounds[0]), number(rounds[len(rounds)-1]))
+	}
+	if failure := r.failures[t]; failure != "" {
+		text += fmt.Sprintf(" (%s in some rounds)", failure)
+	}
+	return text
 }
 
 func (r *results) table(t table) string {
-	columns := t.rows[0].columns
+	columns := slices.DeleteFunc(slices.Clone(t.rows[0].columns), func(c column) bool {
+		return !slices.ContainsFunc(t.rows, func(each row) bool { return r.cell(each, c) != notMeasured })
+	})
 	head := []string{"Measurement"}
 	for _, c := range columns {
 		head = append(head, c.title)
@@ -72,14 +77,12 @@ func (r *results) table(t table) string {
 
 func (r *results) highlights() string {
 	var lines [][]string
-	for _, each := range highlights {
-		own := each.columns[0]
-		if text := r.cell(each, own); text != notMeasured {
-			rounds := r.rounds[turn{scenario: each.scenario, system: own.system}]
-			lines = append(lines, []string{each.label, own.client, text, r.cell(each, etcd), r.cell(each, nats), strconv.Itoa(rounds)})
+	for _, h := range highlights {
+		if text := r.cell(h.row, h.ours); text != notMeasured {
+			lines = append(lines, []string{h.row.label, h.ours.client, text, r.cell(h.row, etcd), r.cell(h.row, nats)})
 		}
 	}
-	return markdown([]string{"Measurement", "Our client", "quorum", "etcd", "NATS", "Rounds"}, lines, 2)
+	return markdown([]string{"Measurement", "Our client", "quorum", "etcd", "NATS"}, lines, 2)
 }
 
 // deficit is a figure in which a peer is better.
@@ -111,7 +114,7 @@ func (r *results) deficits(of row) []deficit {
 			case of.higherIsBetter:
 				factor = theirs / value
 			}
-			if factor >= noise {
+			if factor >= noise && !r.overlap(of, own, peer) {
 				all = append(all, deficit{row: of, ours: own, peer: peer, factor: factor})
 			}
 		}
@@ -119,9 +122,8 @@ func (r *results) deficits(of row) []deficit {
 	return all
 }
 
-// behind lists the largest deficits. It keeps only the largest of each scenario, and of each figure in a family of scenarios, so
-// that one weakness does not hide the others.
-func (r *results) behind(limit int) string {
+// allDeficits returns those of all tables, the largest first.
+func (r *results) allDeficits() []deficit {
 	var all []deficit
 	for _, t := range tables {
 		for _, each := range t.rows {
@@ -129,12 +131,18 @@ func (r *results) behind(limit int) string {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b deficit) int { return cmp.Compare(b.factor, a.factor) })
+	return all
+}
+
+// behind lists the largest deficits. It keeps only the largest of each scenario, and of each figure in a family of scenarios, so
+// that one weakness does not hide the others.
+func (r *results) behind() string {
 	var lines [][]string
 	listed := map[string]bool{}
-	for _, d := range all {
+	for _, d := range r.allDeficits() {
 		family, _, _ := strings.Cut(d.row.scenario, "=")
 		kind := family + " " + d.row.unit
-		if listed[kind] || listed[d.row.scenario] || len(lines) == limit {
+		if listed[kind] || listed[d.row.scenario] {
 			continue
 		}
 		listed[kind], listed[d.row.scenario] = true, true
