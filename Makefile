@@ -200,8 +200,8 @@ test-realtime: ## Run the few tests that measure real time, one package at a tim
 # The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
 # the tests in concurrent_test.go do. The workers of the simulation share only their tally.
 SINGLE_THREADED = raft|record|replica|sim|state|storage
-# These tests pass tens of megabytes through one goroutine, which the race detector makes very slow.
-RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream
+# These tests pass tens of megabytes through one goroutine, or profile the heap, which the race detector makes very slow.
+RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream|TestNoProcessGrowsWithItsAge
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS),invariants -short -timeout=40m
 # Go 1.26 runs all timers of a synctest bubble with one race detector context, and crashes if two threads do that at once
 # (go.dev/issue/78156). The detector compares the order of goroutines, so it also finds races on one thread.
