@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,6 +57,8 @@ type standby struct {
 	address string    // the member that has the standby, or is expected to get it
 	idle    *idleConn // the standby, unless a caller has taken it since the last fetch; nil: there is none
 	busy    bool      // a goroutine is setting one up
+	// unreachable is set if the last attempt got no TCP connection, and no refusal either, as when a DNS cache has an old address.
+	unreachable bool
 
 	changed     time.Time // when the standby was last lost or used
 	due         time.Time // of the next review; zero before the first load
@@ -177,6 +180,7 @@ func (s *session) reviewStandby(k *conn, extra time.Duration) error {
 		}
 	}
 	b := &s.standby
+	b.unreachable = b.unreachable && s.known.lists(b.address)
 	address := s.placeForStandby()
 	m := s.member(address)
 	if address == "" || b.busy || (address == b.address && b.idle != nil) || len(m.openings) > 0 {
@@ -205,11 +209,25 @@ func (s *session) placeForStandby() string {
 	if b.address != "" && !s.known.lists(b.address) && time.Since(b.changed) < restartTime {
 		return ""
 	}
+	if b.unreachable && s.onlyLeaderIsLeft() {
+		return s.lastLeader
+	}
 	best, bestRank := s.bestForStandby()
 	if rank := s.standbyRank(b.address); rank != unsuitable && rank <= bestRank {
 		return b.address
 	}
 	return best
+}
+
+// onlyLeaderIsLeft reports whether the leader is the one alternative to the standby's member. Sparing it would then only delay the
+// handshakes until the Tables' member stops. The caller holds mu.
+func (s *session) onlyLeaderIsLeft() bool {
+	for _, address := range s.known.members {
+		if address != s.standby.address && s.standbyRank(address) != unsuitable {
+			return false
+		}
+	}
+	return s.canStandBy(s.lastLeader)
 }
 
 // bestForStandby picks one of the members of the best rank at random. The caller holds mu.
@@ -230,21 +248,27 @@ func (s *session) bestForStandby() (address string, rank int) {
 	return best[rand.N(len(best))], rank
 }
 
+// canStandBy reports whether a member is up, is not avoided, and would be of use to some Table. The caller holds mu.
+func (s *session) canStandBy(address string) bool {
+	servesATable := false
+	for _, readsAt := range s.readers {
+		servesATable = servesATable || readsAt != address
+	}
+	m := s.members[address]
+	avoided := m != nil && time.Now().Before(m.standbyFailures.avoidUntil)
+	return s.known.lists(address) && servesATable && !avoided
+}
+
 const unsuitable = 100
 
 // standbyRank orders the members as they themselves do for readers: observers before voters, and then the client's rack first. The
 // caller holds mu.
 func (s *session) standbyRank(address string) int {
 	b, m := &s.standby, s.members[address]
-	servesNoTable := true // the standby is of no use to the Tables that read at its member
-	for _, readsAt := range s.readers {
-		servesNoTable = servesNoTable && readsAt == address
-	}
 	// Handshakes would take CPU time from the writers. So the leader gets only a connection that is open already.
 	isOpen := m != nil && len(m.idle) > 0 && address == b.address
 	sparesLeader := address == s.lastLeader && len(s.known.voters) > 1 && !isOpen
-	avoided := m != nil && time.Now().Before(m.standbyFailures.avoidUntil)
-	if !s.known.lists(address) || servesNoTable || sparesLeader || avoided {
+	if !s.canStandBy(address) || sparesLeader {
 		return unsuitable
 	}
 	rank := 0
@@ -298,8 +322,10 @@ func (s *session) setUpStandby(m *member, k *conn) {
 	defer s.mu.Unlock()
 	b := &s.standby
 	b.busy = false
+	b.unreachable = k == nil && !o.accepted && !errors.Is(err, syscall.ECONNREFUSED)
 	switch {
 	case err == nil:
+		s.member(b.address).standbyFailures.since = time.Time{} // the attempts there have ended
 		m.standbyFailures = standbyFailures{}
 		b.address, b.idle = m.address, s.put(m, k)
 		if b.idle == nil {
