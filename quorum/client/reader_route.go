@@ -132,6 +132,9 @@ func (r *reader) connectToLeader(ctx context.Context, t topology) error {
 		r.release()
 	}
 	if r.conn == nil || r.conn.address != t.leader {
+		if r.move != nil && r.move.address == t.leader {
+			r.cancelMove() // it would take the connection that is on its way, and the reader would wait for a second one
+		}
 		k, err := r.requester.acquire(ctx, t.leader, forLeader)
 		if err != nil {
 			return err

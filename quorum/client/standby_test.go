@@ -386,6 +386,24 @@ func TestTableDoesNotWaitForAMemberThatItCannotReach(t *testing.T) {
 	})
 }
 
+// The handshake outlasts the table's wait for its next member, after which it turns to the leader. Here both are the same.
+func TestTableThatMovesToASlowLeaderMakesOneHandshake(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1, Observers: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		const handshake = 4 * time.Second
+		writer, s := openTable(t, q, q.Net.Dial, ""), settledSidecar(t, q, "")
+		s.queueTime.Store(int64(handshake))
+		s.mu.Lock()
+		standby := s.open[slices.IndexFunc(s.open, func(c *sidecarConn) bool { return c != s.fetchedAt })]
+		s.mu.Unlock()
+		_ = standby.Close()
+		s.readsAt().Stop()
+		longest := staleness(t, q, writer, 10*time.Second, s)
+		if dials, to := s.take(); dials != 1 || longest > handshake+time.Second/2 {
+			t.Errorf("the table was %v behind, with the dials %v; want one handshake of %v", longest, to, handshake)
+		}
+	})
+}
+
 func TestTableLeavesALeaderThatIsCutOffFromTheVoters(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
 		s, old := settledSidecar(t, q, ""), q.Leader()
