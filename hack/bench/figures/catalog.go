@@ -177,10 +177,9 @@ type highlight struct {
 // highlights must include the figure in which a peer is furthest ahead, and each needs three rounds. A test checks both.
 var highlights = []highlight{
 	{row: killed, ours: tablesSystem},
-	{row: dropped, ours: tablesSystem},
-	{row: frozen, ours: withFranzGo},
 	{row: throughput, ours: withFranzGo},
 	{row: delivery(100), ours: tablesSystem},
+	{row: idleClients(1000), ours: tablesSystem},
 }
 
 // operatorRows are the figures of `make bench-operator`.
