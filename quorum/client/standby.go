@@ -57,7 +57,7 @@ type standby struct {
 	address string    // the member that has the standby, or is expected to get it
 	idle    *idleConn // the standby, unless a caller has taken it since the last fetch; nil: there is none
 	busy    bool      // a goroutine is setting one up
-	// unreachable is set if the last attempt got no TCP connection, and no refusal either, as when a DNS cache has an old address.
+	// unreachable is set if the last attempt, at address, got neither a TCP connection nor a refusal, as when a DNS cache is outdated.
 	unreachable bool
 
 	changed     time.Time // when the standby was last lost or used
@@ -209,7 +209,7 @@ func (s *session) placeForStandby() string {
 	if b.address != "" && !s.known.lists(b.address) && time.Since(b.changed) < restartTime {
 		return ""
 	}
-	if b.unreachable && s.onlyLeaderIsLeft() {
+	if b.unreachable && !s.hasStandby() && s.onlyLeaderIsLeft() {
 		return s.lastLeader
 	}
 	best, bestRank := s.bestForStandby()
@@ -322,7 +322,7 @@ func (s *session) setUpStandby(m *member, k *conn) {
 	defer s.mu.Unlock()
 	b := &s.standby
 	b.busy = false
-	b.unreachable = k == nil && !o.accepted && !errors.Is(err, syscall.ECONNREFUSED)
+	b.unreachable = false
 	switch {
 	case err == nil:
 		s.member(b.address).standbyFailures.since = time.Time{} // the attempts there have ended
@@ -343,6 +343,7 @@ func (s *session) setUpStandby(m *member, k *conn) {
 		m.standbyFailures = standbyFailures{avoidUntil: time.Now().Add(jitter(standbyPause))}
 	case b.idle == nil:
 		b.address = m.address // it is probably restarting
+		b.unreachable = k == nil && !o.accepted && !errors.Is(err, syscall.ECONNREFUSED)
 	}
 	if k != nil {
 		k.monitored.discard()

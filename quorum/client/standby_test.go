@@ -386,6 +386,25 @@ func TestTableDoesNotWaitForAMemberThatItCannotReach(t *testing.T) {
 	})
 }
 
+func TestUnreachableObserverLeavesAWorkingStandbyWhereItIs(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		s := settledSidecar(t, q, "")
+		standby := s.standby(t)
+		standby.Stop()
+		time.Sleep(5 * time.Second) // until only the third voter can take over
+		handOff(t, q)
+		standby.Start()
+		time.Sleep(30 * time.Second)
+		observer := q.Add(1000)
+		q.Net.Cut(memnet.Loopback, observer.IP, false)
+		observer.Start()
+		time.Sleep(4 * time.Minute)
+		if got := s.standby(t); got != standby {
+			t.Errorf("the standby has moved from %s to %s", standby.Host, got.Host)
+		}
+	})
+}
+
 // The handshake outlasts the table's wait for its next member, after which it turns to the leader. Here both are the same.
 func TestTableThatMovesToASlowLeaderMakesOneHandshake(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1, Observers: 1}, func(t *testing.T, q *memquorum.Quorum) {
