@@ -16,6 +16,7 @@ func TestAFailureShowsTheProgramsOwnError(t *testing.T) {
 		need.Missing(t, "KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd (`make test` sets it)")
 	}
 	t.Setenv("KUBEBUILDER_ATTACH_CONTROL_PLANE_OUTPUT", "")
+	t.Setenv("TMPDIR", t.TempDir()) // envtest leaves the directory of a program that has failed to start
 	for want, misconfigure := range map[string]func(*envtest.ControlPlane){
 		"unknown flag: --no-such-flag": func(p *envtest.ControlPlane) { p.GetAPIServer().Configure().Enable("no-such-flag") },
 		"no-such-state":                func(p *envtest.ControlPlane) { p.Etcd.Configure().Set("initial-cluster-state", "no-such-state") },
