@@ -64,10 +64,13 @@ func (n *Node) onLocated(l Located) {
 // the address that the request went to.
 func (n *Node) learnAddress(c *conn, o Outcome) {
 	self := o.From != nil && o.From.Key == n.cfg.Self
+	_, probed := o.Response.(ApiVersionsResponse)
 	switch {
 	case !c.isBootstrap():
 	case self:
 		n.addrs.Failed(addrbook.Bootstrap, c.to.addr())
+	case probed && !n.addrs.Failing(addrbook.Bootstrap, c.to.addr()):
+		// The server keeps its turn. Otherwise the slowest to respond would get every Fetch, even if it knows no leader.
 	default:
 		n.addrs.Responded(addrbook.Bootstrap, c.to.addr(), false)
 	}
