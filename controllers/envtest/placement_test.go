@@ -81,6 +81,27 @@ func makeNodes(ctx context.Context, pool string, zones ...string) {
 	}
 }
 
+// awaitSchedulable waits until the scheduler places a Pod with these requirements, which shows that its cache has what they select.
+// The scheduler updates its cache and its queue independently, so it may otherwise place a new Pod before it sees an earlier change.
+func awaitSchedulable(ctx context.Context, ns string, spec corev1.PodSpec) {
+	GinkgoHelper()
+	spec.SchedulerName = schedulerName
+	spec.Containers = []corev1.Container{{Name: "probe", Image: imageA}}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "probe-"}, Spec: spec}
+	Expect(c.Create(ctx, pod)).To(Succeed())
+	Eventually(func(g Gomega) {
+		g.Expect(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)).To(Succeed())
+		g.Expect(pod.Spec.NodeName).NotTo(BeEmpty())
+	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+	Expect(c.Delete(ctx, pod, client.GracePeriodSeconds(0))).To(Succeed())
+}
+
+// besidePod requires the node of a Pod with these labels.
+func besidePod(labels map[string]string) *corev1.Affinity {
+	term := corev1.PodAffinityTerm{TopologyKey: corev1.LabelHostname, LabelSelector: &metav1.LabelSelector{MatchLabels: labels}}
+	return &corev1.Affinity{PodAffinity: &corev1.PodAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{term}}}
+}
+
 // placeVoters creates a quorum's format Pods and returns their nodes. These Pods decide where the
 // volumes, and so the members, are placed.
 func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map[string]int {
@@ -122,6 +143,8 @@ var _ = Describe("The scheduler, with the default spread of voters", Ordered, fu
 			account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns.Name, Name: "default"}}
 			Expect(client.IgnoreAlreadyExists(c.Create(ctx, account))).To(Succeed())
 			makeNodes(ctx, pool, zones...)
+			lastNode := fmt.Sprintf("%s-%d", pool, len(zones)-1)
+			awaitSchedulable(ctx, ns.Name, corev1.PodSpec{NodeSelector: map[string]string{corev1.LabelHostname: lastNode}})
 			for i := range 5 {
 				name := fmt.Sprintf("q%d", i)
 				nodes := placeVoters(ctx, ns.Name, name, pool, 0, int32(voters))
@@ -131,6 +154,7 @@ var _ = Describe("The scheduler, with the default spread of voters", Ordered, fu
 					Expect(c.Get(ctx, client.ObjectKey{Namespace: ns.Name, Name: plan.FormatPodName(name, int32(i))}, old)).To(Succeed())
 					old.Labels[v1alpha1.LabelLeaving] = "true"
 					Expect(c.Update(ctx, old)).To(Succeed())
+					awaitSchedulable(ctx, ns.Name, corev1.PodSpec{Affinity: besidePod(old.Labels)})
 					nodes = placeVoters(ctx, ns.Name, name, pool, int32(voters), int32(voters)+1)
 					if nodes[old.Spec.NodeName]--; nodes[old.Spec.NodeName] == 0 {
 						delete(nodes, old.Spec.NodeName)
