@@ -112,7 +112,7 @@
 // types.go, event.go, ready.go and config.go are the API. node.go is the main loop, and roles.go has every role
 // transition. Then read timeouts.go, election.go, failover.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
 // replicate.go and linger.go (leader), history.go (log divergence), snapshot.go, watermark.go (commit rule), propose.go
-// (writes), voters.go (voter sets), membership.go and changevoters.go (their changes on the leader), join.go (on
+// (writes), voters.go (voter sets), membership.go, newcomer.go and changevoters.go (their changes on the leader), join.go (on
 // followers), handoff.go, leave.go, drain.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk
 // rollbacks) and limits.go.
 //

@@ -3,7 +3,6 @@ package raft
 import (
 	"fmt"
 	"slices"
-	"time"
 )
 
 // This file has the leader's side of voter set changes (KIP-853). Each change adds, removes or updates
@@ -21,6 +20,9 @@ type change struct {
 	offset      int64 // offset of the change's record; Unknown until it is appended
 	held        bool  // the record waits to be appended
 	deadline    Instant
+
+	catchingUp bool    // the second voter fetches the log before its record is queued
+	graceEnd   Instant // from then on, it need not reach the end of the log
 }
 
 // refusal says why a request cannot be granted; the zero refusal is none.
@@ -251,26 +253,6 @@ func refuseForHandoff(target ReplicaKey) refusal {
 	return refuse(RequestTimedOut, "leadership is being handed off to node %d: retry there", target.ID)
 }
 
-// refuseNewcomer returns why a replica cannot become a voter. A new voter counts at once, and commits
-// may have to wait until it has caught up. So it must have been caught up within the last fetch
-// timeout. In Kafka it is enough to have been caught up once.
-func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
-	i, known := n.leader.observer(key)
-	if !known {
-		return refuse(RequestTimedOut, "node %s has not fetched from this leader: start it as an observer and wait until it has caught up", key)
-	}
-	switch p := &n.leader.observers[i]; {
-	case n.waitsForMore(key):
-	case n.now > p.lastFetch.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s has not fetched for %v: expected at most %v", key,
-			time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
-	case p.lastCaughtUp == Instant(Unknown) || n.now > p.lastCaughtUp.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s is %d offsets behind and was not caught up within the last %v: wait until it has caught up", key,
-			n.log.end-p.end, n.cfg.FetchTimeout)
-	}
-	return refusal{}
-}
-
 // probe requests the kraft.version range from the voter's endpoint. An endpoint must respond before it
 // enters the voter set, which takes effect at once: an unreachable address could make the next
 // election impossible (KAFKA-20661).
@@ -336,6 +318,9 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 				n.endChange(why)
 				return
 			}
+			if n.awaitsCatchUp(c) {
+				return
+			}
 		}
 		n.queueChange(c)
 	}
@@ -348,7 +333,7 @@ func (c *change) yields(to ChangeKind) bool {
 	return c.kind == ChangeUpdate && to != ChangeUpdate && c.probing()
 }
 
-func (c *change) probing() bool { return c.offset == Unknown && !c.held }
+func (c *change) probing() bool { return c.offset == Unknown && !c.held && !c.catchingUp }
 
 func (n *Node) beginChange(c *change) {
 	if n.leader.change != nil {
@@ -420,6 +405,9 @@ func (n *Node) changeTimedOut() {
 	case c.replaces && c.probing(): // the voter has stayed silent
 		c.deadline = max(c.deadline, n.now.Add(n.cfg.RetryBackoff))
 		n.queueChange(c)
+	case c.catchingUp:
+		n.endChange(refuse(RequestTimedOut, "node %s did not fetch the latest records within %v: nothing was changed, so retry when it has caught up",
+			c.voter.Key, n.cfg.FetchTimeout))
 	case c.offset != Unknown:
 		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, "+
 			"so check the voters", c, c.offset, n.cfg.RequestTimeout))

@@ -213,8 +213,8 @@ const (
 type VoterChange struct {
 	Kind  ChangeKind
 	Voter ReplicaKey // NoReplica for an upgrade
-	// Offset is the offset of the change's record. It is Unknown while the voter is being probed or the record
-	// waits to be appended.
+	// Offset is the offset of the change's record. It is Unknown while the voter is being probed or catches up, or the
+	// record waits to be appended.
 	Offset int64
 }
 

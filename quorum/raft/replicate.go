@@ -322,6 +322,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	p, voter := l.replica(n, r.Replica)
 	wanted := false
 	if p != nil {
+		n.continueAddition(p, r.Offset)
 		l.recordFetch(n, p, r, in)
 		if voter {
 			n.alive(p)
