@@ -102,6 +102,10 @@ var _ = Describe("Maintenance", func() {
 				{Type: corev1.LimitTypeContainer, Max: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")}},
 			}},
 		})).To(Succeed())
+		Eventually(func() error { // the API server reads LimitRanges from a cache
+			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "another"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
+			return c.Create(ctx, pod, client.DryRunAll)
+		}).WithContext(ctx).Should(MatchError(ContainSubstring("memory")))
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 			q.Spec.Rollout.RestartedAt = &metav1.Time{Time: time.Now().Add(2 * time.Second)}
 		})

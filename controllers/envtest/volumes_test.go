@@ -117,6 +117,13 @@ var _ = Describe("Volumes", func() {
 		Expect(c.Create(ctx, quota)).To(Succeed())
 		quota.Status = corev1.ResourceQuotaStatus{Hard: all, Used: all}
 		Expect(c.Status().Update(ctx, quota)).To(Succeed())
+		another := &corev1.PersistentVolumeClaim{
+			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "another"},
+			Spec:       slices.Collect(maps.Values(claimsOf(ctx, mq)))[0].Spec,
+		}
+		Eventually(func() error { // the API server reads quotas from a cache
+			return c.Create(ctx, another.DeepCopy(), client.DryRunAll)
+		}).WithContext(ctx).Should(MatchError(ContainSubstring("exceeded quota")))
 		class.AllowVolumeExpansion = new(true)
 		Expect(c.Update(ctx, class)).To(Succeed())
 		Eventually(func() *metav1.Condition {
