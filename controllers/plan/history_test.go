@@ -60,6 +60,12 @@ func TestHistoriesThatOnceFailed(t *testing.T) {
 	}
 }
 
+func TestHistoryInWhichALeaderlessVoterHasNoPVC(t *testing.T) {
+	if _, failure := play(2699, agesOf(2699), Next); failure != "" {
+		t.Error(failure)
+	}
+}
+
 // Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
 // with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {

@@ -36,8 +36,11 @@ func (m member) mayBeExcluded() bool {
 // revisionToStay returns the revision of a member's last Pod, if the wanted one may keep it off its node. Otherwise
 // it returns "". Without this, a power failure in the middle of a move would leave the voters Pending.
 func revisionToStay(o Observation, m member) string {
+	if !m.mayBeExcluded() {
+		return ""
+	}
 	last := o.Memory.PodRevisions[m.claim.Name]
-	if !m.mayBeExcluded() || !slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
+	if !slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
 		return ""
 	}
 	return last

@@ -236,7 +236,8 @@ func repair(o Observation) (Step, bool) {
 			}
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the PVC of voter %s is gone; creating a new one", o.podName(m.id)), newClaim(o, m.id))
 		}
-		if gateReplace(o, m).Reason != "" || (what == diskReplaced && settled(o, m).Reason != "") {
+		unsettled := what == diskReplaced && (m.pod == nil || settled(o, m).Reason != "")
+		if unsettled || gateReplace(o, m).Reason != "" {
 			continue // the rule voterLost reports the wait
 		}
 		switch {
