@@ -407,7 +407,7 @@ func (n *Node) changeTimedOut() {
 		n.queueChange(c)
 	case c.catchingUp:
 		n.endChange(refuse(RequestTimedOut, "node %s did not fetch the latest records within %v: nothing was changed, so retry when it has caught up",
-			c.voter.Key, n.cfg.FetchTimeout))
+			c.voter.Key, n.cfg.RequestTimeout))
 	case c.offset != Unknown:
 		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, "+
 			"so check the voters", c, c.offset, n.cfg.RequestTimeout))

@@ -24,20 +24,19 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	return refusal{}
 }
 
-// catchUpGrace is how long the second voter tries to reach the end of the log. Under constant writes it never does.
+// catchUpGrace is the longest that the second voter tries to reach the end of the log. Under constant writes it never does.
 const catchUpGrace = 500 * time.Millisecond
 
 // awaitsCatchUp delays the addition of a second voter that lacks records, and reports whether it did. Every commit will need
-// that voter, so writes would wait for its current transfer, which has an observer's low priority. The deadline leaves time for
-// any transfer that refuseNewcomer accepts. A replica that adds itself cannot wait, because it does not fetch until it has the response.
+// that voter, so writes would wait for its current transfer, which has an observer's low priority. The wait is part of the
+// request timeout. A replica that adds itself cannot wait, because it does not fetch until it has the response.
 func (n *Node) awaitsCatchUp(c *change) bool {
 	i, _ := n.leader.observer(c.voter.Key) // refuseNewcomer has found it
 	if !n.alone() || c.early || n.leader.observers[i].end >= n.log.end {
 		return false
 	}
 	c.catchingUp = true
-	c.graceEnd = n.now.Add(catchUpGrace)
-	c.deadline = c.graceEnd.Add(n.cfg.FetchTimeout)
+	c.graceEnd = n.now.Add(min(catchUpGrace, time.Duration(c.deadline-n.now)/4))
 	return true
 }
 
@@ -50,7 +49,6 @@ func (n *Node) continueAddition(p *progress, offset int64) {
 	}
 	if offset >= n.log.end || (offset > p.end && n.now >= c.graceEnd) {
 		c.catchingUp = false
-		c.deadline = n.now.Add(n.cfg.RequestTimeout)
 		n.queueChange(c)
 	}
 }
