@@ -35,11 +35,12 @@ func (*Codec) decodeDescribeConfigs(r *Request, req *kmsg.DescribeConfigsRequest
 	req.Resources = deduplicate(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) any {
 		return [2]any{asked.ResourceType, asked.ResourceName}
 	})
-	r.Body, r.echo = &DescribeConfigsRequest{}, req
+	r.Body = &DescribeConfigsRequest{}
+	r.echo = &echo{describeConfigs: req}
 }
 
 func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) kmsg.Response {
-	req := r.echo.(*kmsg.DescribeConfigsRequest)
+	req := r.echo.describeConfigs
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	for _, asked := range req.Resources {
 		out := kmsg.NewDescribeConfigsResponseResource()

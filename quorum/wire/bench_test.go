@@ -28,7 +28,7 @@ func BenchmarkDecodeProduce(b *testing.B) {
 
 func BenchmarkEncodeProduceResponse(b *testing.B) {
 	c := clientCodec()
-	r := &Request{Header: Header{Key: Produce, Version: 13}, echo: []topicEcho{{id: c.TopicID, partitions: []partitionEcho{{0, true}}}}}
+	r := &Request{Header: Header{Key: Produce, Version: 13}, topics: []topicEcho{{id: c.TopicID, partitions: []partitionEcho{{0, true}}}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		c.Encode(r, &ProduceResponse{BaseOffset: 5}, Extra{})

@@ -66,14 +66,16 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 // rest of the frame, for example straight from a file. That holds for replicas, and for clients whose
 // request lists the quorum's partition first.
 func (r *Request) Splits() bool {
-	echo, client := r.echo.([]topicEcho)
-	return !client || len(echo[0].partitions) > 0 && echo[0].partitions[0].ours
+	if r.topics == nil { // a replica's Fetch
+		return true
+	}
+	first := r.topics[0].partitions
+	return len(first) > 0 && first[0].ours
 }
 
 // HasUnknownPartitions reports whether a Produce names other partitions in addition to the quorum's.
 func (r *Request) HasUnknownPartitions() bool {
-	echo, _ := r.echo.([]topicEcho)
-	return slices.ContainsFunc(echo, func(t topicEcho) bool {
+	return slices.ContainsFunc(r.topics, func(t topicEcho) bool {
 		return slices.ContainsFunc(t.partitions, func(p partitionEcho) bool { return !p.ours })
 	})
 }
@@ -85,7 +87,7 @@ func (c *Codec) encodeClientFetch(r *Request, f *ClientFetchResponse, records []
 	if len(records) == 0 || r.Splits() {
 		return fetchFrame(r.Header, resp, records, apart)
 	}
-	for t, e := range r.echo.([]topicEcho) {
+	for t, e := range r.topics {
 		for p := range e.partitions {
 			resp.Topics[t].Partitions[p].RecordBatches = []byte{}
 			if e.partitions[p].ours {
@@ -99,7 +101,6 @@ func (c *Codec) encodeClientFetch(r *Request, f *ClientFetchResponse, records []
 }
 
 func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
-	var echo []topicEcho
 	for _, t := range req.Topics {
 		e := topicEcho{name: t.Topic}
 		for _, p := range t.Partitions {
@@ -111,9 +112,8 @@ func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
-		echo = append(echo, e)
+		r.topics = append(r.topics, e)
 	}
-	r.echo = echo
 	if r.Body == nil {
 		r.Answer = c.Encode(r, &ListOffsetsResponse{}, Extra{})
 	}
@@ -124,7 +124,7 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 	if req, ok := r.Body.(*ListOffsetsRequest); ok && req.Stale {
 		setAge(&resp.UnknownTags, l.Age)
 	}
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.ListOffsetsResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			p := kmsg.NewListOffsetsResponseTopicPartition()
@@ -151,18 +151,11 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 	return resp
 }
 
-// metadataEcho is a topic that a Metadata request names, by name or ID. The response repeats it.
-type metadataEcho struct {
-	name *string
-	id   raft.UUID
-	ours bool
-}
-
 func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 	m := &MetadataRequest{}
 	_, m.Standby = findTag(&req.UnknownTags)
 	makes := req.AllowAutoTopicCreation || r.Version < 4 // before version 4, auto-creation was implied
-	var echo []metadataEcho
+	var topics []metadataEcho
 	for _, t := range req.Topics {
 		e := metadataEcho{name: t.Topic, id: t.TopicID}
 		if e.id != (raft.UUID{}) {
@@ -171,15 +164,16 @@ func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 		e.ours = (e.name != nil && *e.name == c.Topic) || (e.name == nil && e.id == c.TopicID)
 		m.Ours = m.Ours || e.ours
 		m.Others = m.Others || (makes && !e.ours && e.name != nil)
-		echo = append(echo, e)
+		topics = append(topics, e)
 	}
 	// A null list asks for all topics, and an empty list for none. Version 0 has no null, so there the
 	// empty list asks for all.
 	if all := req.Topics == nil || r.Version == 0 && len(req.Topics) == 0; all {
 		m.Ours = true
-		echo = []metadataEcho{{ours: true}}
+		topics = []metadataEcho{{ours: true}}
 	}
-	r.Body, r.echo = m, echo
+	r.Body = m
+	r.echo = &echo{metadataTopics: topics}
 	r.operations, r.clusterOperations = req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations
 }
 
@@ -197,7 +191,7 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(b.ID), Host: b.Host, Port: int32(b.Port), Rack: message(b.Rack)})
 	}
-	for _, e := range r.echo.([]metadataEcho) {
+	for _, e := range r.echo.metadataTopics {
 		t := kmsg.NewMetadataResponseTopic()
 		switch {
 		case e.ours && m.Error == TopicAuthorization: // clients would retry if the partition had this error
@@ -237,7 +231,6 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 }
 
 func (c *Codec) decodeOffsetForLeaderEpoch(r *Request, req *kmsg.OffsetForLeaderEpochRequest) {
-	var echo []topicEcho
 	for _, t := range req.Topics {
 		e := topicEcho{name: t.Topic}
 		for _, p := range t.Partitions {
@@ -249,9 +242,8 @@ func (c *Codec) decodeOffsetForLeaderEpoch(r *Request, req *kmsg.OffsetForLeader
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
-		echo = append(echo, e)
+		r.topics = append(r.topics, e)
 	}
-	r.echo = echo
 	if r.Body == nil {
 		r.Answer = c.Encode(r, &OffsetForLeaderEpochResponse{}, Extra{})
 	}
@@ -259,7 +251,7 @@ func (c *Codec) decodeOffsetForLeaderEpoch(r *Request, req *kmsg.OffsetForLeader
 
 func (c *Codec) offsetForLeaderEpochResponse(r *Request, o *OffsetForLeaderEpochResponse) kmsg.Response {
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()

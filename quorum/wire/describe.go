@@ -22,7 +22,8 @@ func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
 	}
 	if len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0 {
 		if name := req.Topics[0].Topic; name == c.Topic || name == kafkaMetadataTopic {
-			r.Body, r.echo = raft.DescribeQuorumRequest{}, name
+			r.Body = raft.DescribeQuorumRequest{}
+			r.topics = []topicEcho{{name: name}}
 			return nil
 		}
 	}
@@ -49,7 +50,7 @@ func describeQuorum(r *Request, d raft.DescribeQuorumResponse, x Extra) kmsg.Res
 	p.LeaderEpoch = int32(d.Epoch)
 	p.HighWatermark = d.HighWatermark
 	p.CurrentVoters, p.Observers = replicaStates(d.Voters, x), replicaStates(d.Observers, x)
-	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: r.echo.(string), Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}}
+	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: r.topics[0].name, Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}}
 	for _, v := range d.Nodes {
 		node := kmsg.DescribeQuorumResponseNode{NodeID: int32(v.Key.ID)}
 		for _, e := range v.Endpoints {
@@ -137,7 +138,7 @@ func (c *Codec) describeCluster(r *Request, d *DescribeClusterResponse) kmsg.Res
 // client's version, correlation ID and topic name, so that the response can be relayed unchanged.
 func DescribeQuorumFrame(r *Request, clientID string) []byte {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: r.echo.(string), Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: r.topics[0].name, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	h := r.Header
 	h.ClientID = clientID
 	return requestFrame(h, req)

@@ -13,7 +13,6 @@ import (
 // tracked, so replication would not work.
 func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	byID := r.Version >= 13
-	var echo []topicEcho
 	var ours *kmsg.FetchRequestTopicPartition
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -26,9 +25,8 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, is})
 		}
-		echo = append(echo, e)
+		r.topics = append(r.topics, e)
 	}
-	r.echo = echo
 	switch {
 	case fetchReplica(req) >= 0:
 		r.Answer = c.refuseFetch(r, raft.InvalidRequest)
@@ -43,7 +41,7 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 		if r.Splits() {
 			filter = readFilter(&req.UnknownTags)
 		}
-		if len(echo) > maxWaitingTopics { // it would keep many times the size of its frame while it waits
+		if len(r.topics) > maxWaitingTopics { // it would keep many times the size of its frame while it waits
 			req.MaxWaitMillis, filter = 0, nil
 		}
 		r.Body = &ClientFetchRequest{
@@ -77,7 +75,7 @@ func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.Fe
 	if f.Scanned {
 		setScan(&resp.UnknownTags, f.Scan)
 	}
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.FetchResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, e := range t.partitions {
 			p := kmsg.NewFetchResponseTopicPartition()

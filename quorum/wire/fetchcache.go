@@ -24,11 +24,10 @@ const correlationAt = 4
 // Encode is like Codec.Encode for a consumer's Fetch. records must not be empty, and must never be modified: the cache
 // recognizes them by their address.
 func (f *FetchCache) Encode(c *Codec, r *Request, response *ClientFetchResponse, records []byte) Frame {
-	topics := r.echo.([]topicEcho)
 	last := f.last.Load()
 	sameRecords := last != nil && len(last.records) == len(records) && &last.records[0] == &records[0]
-	if !sameRecords || last.version != r.Version || last.response != *response || !slices.EqualFunc(last.topics, topics, topicEcho.equal) {
-		last = &encodedFetch{r.Version, topics, *response, records, c.encodeClientFetch(r, response, [][]byte{records}, 0)}
+	if !sameRecords || last.version != r.Version || last.response != *response || !slices.EqualFunc(last.topics, r.topics, topicEcho.equal) {
+		last = &encodedFetch{r.Version, r.topics, *response, records, c.encodeClientFetch(r, response, [][]byte{records}, 0)}
 		f.last.Store(last)
 	}
 	frame := slices.Clone(last.frame)

@@ -59,7 +59,7 @@ func (c *Codec) decodeFindCoordinator(r *Request, req *kmsg.FindCoordinatorReque
 	if r.Version < 4 {
 		req.CoordinatorKeys = []string{req.CoordinatorKey}
 	}
-	r.echo = req.CoordinatorKeys
+	r.echo = &echo{coordinatorKeys: req.CoordinatorKeys}
 	if req.CoordinatorType == coordinatesGroups {
 		r.Body = &FindCoordinatorRequest{}
 		return
@@ -86,7 +86,7 @@ func findCoordinatorResponse(r *Request, f *FindCoordinatorResponse) kmsg.Respon
 	out.NodeID = int32(n.ID)
 	out.Host = n.Host
 	out.Port = port
-	for _, key := range r.echo.([]string) {
+	for _, key := range r.echo.coordinatorKeys {
 		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
 			Key: key, NodeID: int32(n.ID), Host: n.Host, Port: port, ErrorCode: int16(f.Error), ErrorMessage: message(f.Message),
 		})
@@ -145,7 +145,6 @@ func leaveResponse(version int16, l group.Left) kmsg.Response {
 }
 
 func (c *Codec) decodeOffsetCommit(r *Request, req *kmsg.OffsetCommitRequest) {
-	var echo []topicEcho
 	for _, t := range req.Topics {
 		e := topicEcho{name: t.Topic}
 		for _, p := range t.Partitions {
@@ -159,9 +158,8 @@ func (c *Codec) decodeOffsetCommit(r *Request, req *kmsg.OffsetCommitRequest) {
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
-		echo = append(echo, e)
+		r.topics = append(r.topics, e)
 	}
-	r.echo = echo
 	if r.Body == nil {
 		r.Answer = responseFrame(r.Header, offsetCommitResponse(r, group.Committed{}))
 	}
@@ -169,7 +167,7 @@ func (c *Codec) decodeOffsetCommit(r *Request, req *kmsg.OffsetCommitRequest) {
 
 func offsetCommitResponse(r *Request, c group.Committed) kmsg.Response {
 	out := kmsg.NewPtrOffsetCommitResponse()
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.OffsetCommitResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			code := c.Error
@@ -181,13 +179,6 @@ func offsetCommitResponse(r *Request, c group.Committed) kmsg.Response {
 		out.Topics = append(out.Topics, topic)
 	}
 	return out
-}
-
-// offsetFetchEcho is one group of an OffsetFetch with the requested topics. Nil topics means all that
-// the group has committed.
-type offsetFetchEcho struct {
-	group  string
-	topics []topicEcho
 }
 
 func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
@@ -202,7 +193,7 @@ func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
 		req.Groups = []kmsg.OffsetFetchRequestGroup{one}
 	}
 	var fetch group.Fetch
-	var echo []offsetFetchEcho
+	var groups []offsetFetchEcho
 	for _, g := range deduplicate(req.Groups, func(g kmsg.OffsetFetchRequestGroup) any { return g.Group }) {
 		fetch.Groups = append(fetch.Groups, group.FetchGroup{Group: g.Group, Member: deref(g.MemberID), Epoch: g.MemberEpoch})
 		e := offsetFetchEcho{group: g.Group}
@@ -216,9 +207,10 @@ func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
 			}
 			e.topics = append(e.topics, asked)
 		}
-		echo = append(echo, e)
+		groups = append(groups, e)
 	}
-	r.Body, r.echo = fetch, echo
+	r.Body = fetch
+	r.echo = &echo{offsetFetchGroups: groups}
 }
 
 // offsetFetchResponse has an entry for each requested group and partition. Partitions other than the
@@ -226,7 +218,7 @@ func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
 func (c *Codec) offsetFetchResponse(r *Request, f group.Fetched) kmsg.Response {
 	out := kmsg.NewPtrOffsetFetchResponse()
 	out.ErrorCode = int16(f.Error)
-	for i, e := range r.echo.([]offsetFetchEcho) {
+	for i, e := range r.echo.offsetFetchGroups {
 		found := f.Groups[i]
 		if e.topics == nil && found.Position.Offset >= 0 {
 			e.topics = []topicEcho{{name: c.Topic, partitions: []partitionEcho{{0, true}}}}

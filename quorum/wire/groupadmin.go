@@ -37,11 +37,11 @@ func (*Codec) decodeConsumerDescribe(r *Request, req *kmsg.ConsumerGroupDescribe
 }
 
 func (*Codec) decodeDeleteGroups(r *Request, req *kmsg.DeleteGroupsRequest) {
-	r.Body, r.echo = group.Delete{Groups: req.Groups}, req.Groups
+	r.Body = group.Delete{Groups: req.Groups}
+	r.echo = &echo{deleteGroups: req.Groups}
 }
 
 func (c *Codec) decodeOffsetDelete(r *Request, req *kmsg.OffsetDeleteRequest) {
-	var echo []topicEcho
 	for _, t := range req.Topics {
 		e := topicEcho{name: t.Topic}
 		for _, p := range t.Partitions {
@@ -51,9 +51,8 @@ func (c *Codec) decodeOffsetDelete(r *Request, req *kmsg.OffsetDeleteRequest) {
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
-		echo = append(echo, e)
+		r.topics = append(r.topics, e)
 	}
-	r.echo = echo
 	if r.Body == nil {
 		r.Answer = responseFrame(r.Header, offsetDeleteResponse(r, raft.NoError))
 	}
@@ -93,7 +92,7 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 			return responseFrame(r.Header, offsetDeleteResponse(r, resp.Errors[0]))
 		}
 		out := kmsg.NewPtrDeleteGroupsResponse()
-		for i, name := range r.echo.([]string) {
+		for i, name := range r.echo.deleteGroups {
 			out.Groups = append(out.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: int16(resp.Errors[i])})
 		}
 		return responseFrame(r.Header, out)
@@ -180,7 +179,7 @@ func offsetDeleteResponse(r *Request, code raft.ErrorCode) kmsg.Response {
 		out.ErrorCode = int16(code)
 		return out
 	}
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.OffsetDeleteResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			p := kmsg.OffsetDeleteResponseTopicPartition{Partition: e.index, ErrorCode: int16(code)}

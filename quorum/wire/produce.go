@@ -18,18 +18,6 @@ const maxPartitions = 1000
 // queued after its request has timed out, and then only its own size counts.
 const maxPadding = 1 << 10
 
-// topicEcho is a topic of a client's request, to be repeated in the response.
-type topicEcho struct {
-	name       string
-	id         raft.UUID
-	partitions []partitionEcho
-}
-
-type partitionEcho struct {
-	index int32
-	ours  bool
-}
-
 // topicError returns the error code for a partition other than the quorum's. byID means that the
 // request names topics only by id.
 func topicError(byID bool) raft.ErrorCode {
@@ -57,7 +45,6 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	req.Acks = in.int16()
 	req.Timeout = time.Duration(in.int32()) * time.Millisecond
 
-	var echo []topicEcho
 	partitions, found := 0, 0
 	for range in.array(flexible) {
 		var t topicEcho
@@ -86,10 +73,10 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 			t.partitions = append(t.partitions, partitionEcho{index, ours})
 		}
 		in.tags(flexible)
-		if in.bad || len(echo) == maxPartitions {
+		if in.bad || len(r.topics) == maxPartitions {
 			return fmt.Errorf("%w: %v: a topic is truncated, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
 		}
-		echo = append(echo, t)
+		r.topics = append(r.topics, t)
 	}
 	in.tags(flexible)
 	if in.bad || len(in.src) > 0 {
@@ -101,7 +88,6 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	if len(body)-len(req.Records) > maxPadding {
 		req.Records = bytes.Clone(req.Records)
 	}
-	r.echo = echo
 	switch {
 	case found == 1:
 		r.Body = req
@@ -113,7 +99,7 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 
 func (c *Codec) produceResponse(r *Request, p *ProduceResponse) kmsg.Response {
 	resp := kmsg.NewPtrProduceResponse()
-	for _, t := range r.echo.([]topicEcho) {
+	for _, t := range r.topics {
 		topic := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, e := range t.partitions {
 			out := kmsg.NewProduceResponseTopicPartition()

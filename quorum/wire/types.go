@@ -115,7 +115,9 @@ type Request struct {
 	// authorized operations that a response reports.
 	Sender Senders
 
-	echo any // the parts of the request that the response repeats
+	// topics lists the topics and partitions of a client's request, which the response repeats.
+	topics []topicEcho
+	echo   *echo // nil unless the response repeats something else
 	// operations is set if the request asks for the authorized operations on its topics or groups, and clusterOperations for
 	// those on the cluster.
 	operations, clusterOperations bool
