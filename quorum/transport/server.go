@@ -108,6 +108,13 @@ type Server struct {
 	memoryCheck *time.Timer // nil unless it is pending
 }
 
+// QueuePosition is a connection's position in a fair queue of responses, which it keeps from one
+// request to the next.
+type QueuePosition struct {
+	Lane          int // identifies the queue; 0 if the connection has no position
+	VirtualFinish int64
+}
+
 // Conn is one accepted connection.
 type Conn struct {
 	ID     uint64 // unique in the Server, from 1
@@ -126,8 +133,8 @@ type Conn struct {
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
 	// Limits.QueuedBytes.
 	Authenticated bool
-	// Place is the connection's place in a queue of responses, which it keeps from one request to the next. Only handlers use it.
-	Place atomic.Int64
+	// Position belongs to the scheduler of responses, whose lock guards it.
+	Position QueuePosition
 
 	of     *Server
 	net    net.Conn

@@ -3,10 +3,10 @@ package schedule
 import (
 	"slices"
 	"sort"
-	"sync/atomic"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
 // class is a kind of receiver. The classes get equal shares of the bytes, so that neither can starve the other.
@@ -47,7 +47,7 @@ func (qs *queues) next(eligible func(*waiter) bool) *waiter {
 // than this response, because the other one may be waiting only for CPU time.
 func (qs *queues) serve(w *waiter) {
 	q, size := &qs.of[w.class], int64(w.size)
-	q.served += size/int64(len(q.waiting)) + 1
+	q.virtualTime += size/int64(len(q.waiting)) + 1
 	q.remove(w)
 	if w.class == replicas {
 		qs.lead = min(qs.lead+size, qs.of[consumers].mostOwed(size))
@@ -67,31 +67,31 @@ func (q *queue) mostOwed(size int64) int64 {
 // queue holds the waiters of one class. It is a fair queue: they go in the order in which they would finish if they shared the
 // link equally. So a short response passes long ones, and none waits forever.
 type queue struct {
-	waiting []*waiter // by place
-	served  int64     // the bytes that each receiver would have got so far, had it been waiting all the time
-	vacated []vacancy // oldest first
+	waiting     []*waiter // by virtualFinish
+	virtualTime int64     // the bytes that each receiver would have got so far, had it been waiting all the time
+	vacated     []vacancy // oldest first
 }
 
 type waiter struct {
 	receiver
-	size    int
-	place   int64
-	granted chan *transfer // capacity 1, so that grant does not block
+	size          int
+	virtualFinish int64          // the queue's virtualTime at which the response would be complete
+	granted       chan *transfer // capacity 1, so that grant does not block
 }
 
 // receiver is what the queue knows of a request's sender. A request that gets no turn in time is repeated, and must keep its place.
 type receiver struct {
 	class class
 	// kept is the connection's memory of its place. It is nil if the sender repeats the request on a new connection.
-	kept   *atomic.Int64
+	kept   *transport.QueuePosition
 	offset int64 // what such a sender asks for
 }
 
 // vacancy is the place of a receiver that is expected back on a new connection. The next one that asks for the same offset gets it.
 // That may be another receiver, but each one that is served moves on to another offset, so all advance.
 type vacancy struct {
-	offset, place int64
-	since         raft.Instant
+	offset, virtualFinish int64
+	since                 raft.Instant
 }
 
 const (
@@ -103,22 +103,22 @@ const (
 
 // enqueue adds a waiter, at its earlier place if it has one.
 func (q *queue) enqueue(now raft.Instant, w *waiter) {
-	w.place = q.served + int64(w.size)
+	w.virtualFinish = q.virtualTime + int64(w.size)
 	if w.kept != nil {
-		// The connection stores the place together with its lane.
-		in := int64(laneOf(w.size))
-		if earlier := w.kept.Load(); earlier%int64(lanes) == in {
-			w.place = min(w.place, earlier/int64(lanes))
+		// Each lane has its own virtual time, so a position in another lane does not count.
+		in := int(laneOf(w.size))
+		if w.kept.Lane == in {
+			w.virtualFinish = min(w.virtualFinish, w.kept.VirtualFinish)
 		}
-		w.kept.Store(w.place*int64(lanes) + in)
+		*w.kept = transport.QueuePosition{Lane: in, VirtualFinish: w.virtualFinish}
 	} else {
 		q.vacated = slices.DeleteFunc(q.vacated, func(v vacancy) bool { return now >= v.since.Add(vacancyFor) })
 		if i := slices.IndexFunc(q.vacated, func(v vacancy) bool { return v.offset == w.offset }); i >= 0 {
-			w.place = min(w.place, q.vacated[i].place)
+			w.virtualFinish = min(w.virtualFinish, q.vacated[i].virtualFinish)
 			q.vacated = slices.Delete(q.vacated, i, i+1)
 		}
 	}
-	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].place > w.place })
+	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].virtualFinish > w.virtualFinish })
 	q.waiting = slices.Insert(q.waiting, i, w)
 }
 
@@ -128,7 +128,7 @@ func (q *queue) leave(now raft.Instant, w *waiter) bool {
 		return false
 	}
 	if w.kept == nil && len(q.vacated) < maxVacancies {
-		q.vacated = append(q.vacated, vacancy{offset: w.offset, place: w.place, since: now})
+		q.vacated = append(q.vacated, vacancy{offset: w.offset, virtualFinish: w.virtualFinish, since: now})
 	}
 	return true
 }

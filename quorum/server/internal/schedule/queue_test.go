@@ -1,11 +1,11 @@
 package schedule
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
 func anyWaiter(*waiter) bool { return true }
@@ -20,7 +20,7 @@ func TestClassesShareTheBytesEqually(t *testing.T) {
 		var qs queues
 		for class := range classes {
 			for range c.count[class] {
-				qs.join(0, &waiter{receiver: receiver{class: class, kept: new(atomic.Int64)}, size: c.size[class]})
+				qs.join(0, &waiter{receiver: receiver{class: class, kept: new(transport.QueuePosition)}, size: c.size[class]})
 			}
 		}
 		var got [classes]int
@@ -28,7 +28,7 @@ func TestClassesShareTheBytesEqually(t *testing.T) {
 			w := qs.next(anyWaiter)
 			qs.serve(w)
 			got[w.class] += w.size
-			w.kept.Store(0)
+			*w.kept = transport.QueuePosition{}
 			qs.join(0, w)
 		}
 		if apart := got[replicas] - got[consumers]; apart > 1<<20 || apart < -1<<20 {
@@ -40,7 +40,7 @@ func TestClassesShareTheBytesEqually(t *testing.T) {
 func TestClassEarnsNothingWhileItIsAbsent(t *testing.T) {
 	var qs queues
 	newWaiter := func(c class) *waiter {
-		return &waiter{receiver: receiver{class: c, kept: new(atomic.Int64)}, size: 1 << 20}
+		return &waiter{receiver: receiver{class: c, kept: new(transport.QueuePosition)}, size: 1 << 20}
 	}
 	for range 100 {
 		qs.join(0, newWaiter(consumers))
@@ -64,7 +64,7 @@ func TestReconnectingReceiversGetTheSameShareAsOthers(t *testing.T) {
 	for i := range 2 * each {
 		w := &waiter{receiver: receiver{class: consumers}, size: 1 << 20}
 		if i%2 == 0 {
-			w.kept = new(atomic.Int64)
+			w.kept = new(transport.QueuePosition)
 		}
 		all = append(all, w)
 		qs.join(0, w)
@@ -75,7 +75,7 @@ func TestReconnectingReceiversGetTheSameShareAsOthers(t *testing.T) {
 		qs.serve(w)
 		w.offset++
 		if w.kept != nil {
-			w.kept.Store(0)
+			*w.kept = transport.QueuePosition{}
 		}
 		qs.join(now, w)
 		if turn%3 == 2 {
@@ -100,7 +100,7 @@ func TestReconnectingReceiversGetTheSameShareAsOthers(t *testing.T) {
 func TestReplicasOweNothingForConsumersThatLackedCPUTime(t *testing.T) {
 	var qs queues
 	newWaiter := func(c class) *waiter {
-		return &waiter{receiver: receiver{class: c, kept: new(atomic.Int64)}, size: 1 << 20}
+		return &waiter{receiver: receiver{class: c, kept: new(transport.QueuePosition)}, size: 1 << 20}
 	}
 	for range 10 {
 		qs.join(0, newWaiter(consumers))
@@ -113,5 +113,25 @@ func TestReplicasOweNothingForConsumersThatLackedCPUTime(t *testing.T) {
 	qs.serve(qs.next(anyWaiter))
 	if qs.next(anyWaiter).class != replicas {
 		t.Error("the consumers got two turns in a row while a replica waited")
+	}
+}
+
+func TestReceiverKeepsItsPositionOnlyInTheSameLane(t *testing.T) {
+	const large = 1 << 20
+	for earlierSize, wantFirst := range map[int]bool{large: true, MediumBytes: false} {
+		var byLane [lanes]queue
+		returning := receiver{kept: new(transport.QueuePosition)}
+		earlier := &waiter{receiver: returning, size: earlierSize}
+		byLane[laneOf(earlierSize)].enqueue(0, earlier)
+		byLane[laneOf(earlierSize)].leave(0, earlier)
+
+		q := &byLane[largeLane]
+		q.virtualTime += large
+		q.enqueue(0, &waiter{size: large})
+		q.enqueue(0, &waiter{receiver: returning, size: large})
+
+		if first := q.waiting[0].receiver == returning; first != wantFirst {
+			t.Errorf("after a wait for %d bytes, the receiver goes first: %t, want %t", earlierSize, first, wantFirst)
+		}
 	}
 }

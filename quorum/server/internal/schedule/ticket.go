@@ -25,7 +25,7 @@ type Ticket struct {
 
 // ForConsumer returns a Ticket for a Table or a Kafka consumer.
 func (s *Scheduler) ForConsumer(conn *transport.Conn) Ticket {
-	return Ticket{of: s, conn: conn, receiver: receiver{class: consumers, kept: &conn.Place}}
+	return Ticket{of: s, conn: conn, receiver: receiver{class: consumers, kept: &conn.Position}}
 }
 
 // ForReconnectingConsumer is ForConsumer for a client that opens a new connection whenever its Fetch from that offset gets no turn.
@@ -36,7 +36,7 @@ func (s *Scheduler) ForReconnectingConsumer(conn *transport.Conn, offset int64) 
 // ForObserver returns a Ticket for an observer or the backup. These must keep up with any rate of appends, so the CPU budget does
 // not apply to them.
 func (s *Scheduler) ForObserver(conn *transport.Conn) Ticket {
-	return Ticket{of: s, conn: conn, receiver: receiver{class: replicas, kept: &conn.Place}}
+	return Ticket{of: s, conn: conn, receiver: receiver{class: replicas, kept: &conn.Position}}
 }
 
 // TryTurn reports whether a response of that size may be sent now. It takes a turn if it needs one and one is free.
@@ -75,7 +75,6 @@ func (t *Ticket) Send(size int) transport.Pacing {
 	}
 	turn := t.turn
 	t.turn = nil
-	t.conn.Place.Store(0)
 	return t.of.begin(turn, t.conn, size)
 }
 

@@ -16,12 +16,12 @@ type transfers struct {
 
 // transfer is one response, from its first turn until its receiver has acknowledged it.
 type transfer struct {
-	lane  lane
-	class class
-	place int64 // in the queue of its class; 0 if it did not wait
-	began raft.Instant
-	phase phase
-	since raft.Instant // when the phase or the round began
+	lane          lane
+	class         class
+	virtualFinish int64 // in the queue of its class; 0 if it did not wait
+	began         raft.Instant
+	phase         phase
+	since         raft.Instant // when the phase or the round began
 
 	delivered func() int64 // counts the acknowledged bytes of the connection; nil until the response has been read
 	counted   int64        // its latest result

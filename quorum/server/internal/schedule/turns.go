@@ -68,7 +68,7 @@ func (s *Scheduler) passPaused(in lane) {
 		return
 	}
 	w, first := s.queues[in].next(s.affords), s.link.firstPaused(in)
-	if w == nil || w.class != first.class || w.place >= first.place {
+	if w == nil || w.class != first.class || w.virtualFinish >= first.virtualFinish {
 		return
 	}
 	s.queues[in].serve(w)
@@ -107,7 +107,8 @@ func (s *Scheduler) admit(w *waiter) *transfer {
 		s.cpu.charge(now, now, s.sendingCost(now, w.size))
 	}
 	t := s.addTransfer(laneOf(w.size))
-	t.class, t.place = w.class, w.place
+	t.class = w.class
+	t.virtualFinish = w.virtualFinish
 	return t
 }
 
@@ -147,6 +148,7 @@ func (s *Scheduler) ToVoter(conn *transport.Conn, size int) transport.Pacing {
 func (s *Scheduler) begin(t *transfer, conn *transport.Conn, size int) transport.Pacing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	conn.Position = transport.QueuePosition{} // its next request queues anew
 	t.begin(size, conn.Delivered)
 	p := transport.Pacing{Done: func() { s.end(t) }}
 	if s.link.needsParts(t.lane) {
