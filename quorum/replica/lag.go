@@ -62,6 +62,7 @@ func (r *Replica) openHistory() {
 		age := min(max(r.cfg.Wall().Sub(time.UnixMilli(c.Created)), 0), lag)
 		s.young = append(s.young, youngSnapshot{end: c.ID.Offset, lagEnds: r.now.Add(lag - age)})
 	}
+	r.countSnapshots() // advanceHistory needs their sizes, and must not see those that the history has reached
 	r.advanceHistory()
 }
 
@@ -84,26 +85,70 @@ func (r *Replica) listYoungSnapshots() {
 	}
 }
 
-// historyDue is when the next lag ends. The log's growth needs no deadline, because it leads to a snapshot, and so to a cleaning.
+// historyDue is when the next lag ends. While there is plenty of space, the log's growth needs no
+// deadline, because it leads to a snapshot, and so to a cleaning.
 func (r *Replica) historyDue() raft.Instant {
 	switch young := r.snapshots.young; {
 	case len(young) == 0:
 		return raft.Never
-	case r.nearReserve():
+	case r.nearReserve() && r.isOutgrown(young[0]):
 		return r.now
 	default:
-		return young[0].lagEnds
+		return min(young[0].lagEnds, r.spaceNeededAt())
 	}
 }
 
-// advanceHistory moves the history to the newest snapshot whose lag has ended. A nearly full disk ends all lags.
+func (r *Replica) isOutgrown(y youngSnapshot) bool {
+	return r.log.BytesAfter(y.end) >= r.cfg.Snapshots.lagBytes()
+}
+
+// spaceNeededAt is when the history must give up its files. They are on the disk already, so until
+// the member creates or downloads another snapshot, the lag needs only lagRoom.
+func (r *Replica) spaceNeededAt() raft.Instant {
+	switch {
+	case !r.nearReserve():
+		return raft.Never
+	case r.reserve.Below, r.free < r.lagRoom(), r.snapshots.download != nil:
+		return r.now
+	default:
+		return r.snapshotDue()
+	}
+}
+
+// lagRoom is the free space with which the log can outgrow a lag before the disk is at its reserve.
+func (r *Replica) lagRoom() int64 {
+	return r.dir.Reserve() + r.cfg.Snapshots.lagBytes() + storage.MaxGroup
+}
+
+// advanceHistory moves the history to the newest snapshot whose lag has ended. A lack of space ends
+// all lags.
 func (r *Replica) advanceHistory() {
-	for _, y := range r.snapshots.young {
-		aged := r.now >= y.lagEnds
-		outgrown := r.log.BytesAfter(y.end) >= r.cfg.Snapshots.lagBytes()
-		if aged || outgrown || r.nearReserve() {
+	s := &r.snapshots
+	needsSpace := r.now >= r.spaceNeededAt()
+	for _, y := range s.young {
+		switch {
+		case r.now >= y.lagEnds, r.isOutgrown(y):
 			r.dir.AdvanceHistory(y.end)
+		case needsSpace:
+			r.dir.AdvanceHistory(y.end)
+			s.shortened = new(y)
+		default:
+			s.shortened = nil
 		}
 	}
 	r.listYoungSnapshots()
+}
+
+// reviewShortenedHistory notices that the lag is back on a member that creates no snapshot: the lag
+// that it has lost would have ended, and the next snapshot has room for its own.
+func (r *Replica) reviewShortenedHistory() {
+	s := &r.snapshots
+	if s.shortened == nil || r.now < s.shortened.lagEnds || r.reserve.Below {
+		return
+	}
+
+	nextSnapshot := s.newest.Size + r.cfg.Snapshots.growth(s.newest.Size)
+	if !r.nearReserve() || r.free >= r.lagRoom()+nextSnapshot {
+		s.shortened = nil
+	}
 }

@@ -173,3 +173,65 @@ func TestTombstoneOutlivesItsValueByTheWholeRetention(t *testing.T) {
 		}
 	}
 }
+
+// newLagOnATightDisk returns a sole voter whose newest snapshot, of 4 MB, has just begun its lag. The
+// disk has room for that lag, but not for two more snapshots. The three records from the returned
+// offset on have one key.
+func newLagOnATightDisk(t *testing.T) (d *driver, from int64) {
+	t.Helper()
+	d = newDriverWith(t, Snapshots{
+		Bytes: 1 << 20, RetentionBytes: 2 << 20, Interval: time.Minute, DeleteRetention: time.Hour, Lag: defaultLag,
+	})
+	for i := range 40 {
+		d.overwrite(i, 40)
+	}
+	d.pass(2 * defaultLag)
+	d.put(record.None, "other", []byte("v")) // the interval starts again with its snapshot
+
+	from = d.r.TopicEnd()
+	d.pass(30 * time.Second)
+	for range 3 {
+		d.put(record.None, "k", []byte("v"))
+	}
+	d.pass(30 * time.Second)
+	if got := d.readable(Read{Offset: from, StateOnly: true}); got != 1 {
+		t.Fatalf("the newest snapshot has %d of the three records, want 1", got)
+	}
+	d.leaveFree(d.r.Dir().Reserve() + 11<<20)
+	d.step(Tick{})
+	return d, from
+}
+
+func TestLagNeedsOnlyItsOwnRoom(t *testing.T) {
+	for name, row := range map[string]struct {
+		then            func(d *driver)
+		kept, shortened bool
+	}{
+		"nothing happens": {then: func(*driver) {}, kept: true},
+		"a restart":       {then: func(d *driver) { d.reopen(); d.pass(5 * time.Second) }, kept: true},
+		"the log outgrows the lag": {then: func(d *driver) {
+			for i := range 12 {
+				d.overwrite(i, 40)
+			}
+		}},
+		"its log no longer fits": {shortened: true, then: func(d *driver) {
+			d.leaveFree(d.r.Dir().Reserve() + 8<<20)
+			d.step(Tick{})
+		}},
+		"the next snapshot begins": {shortened: true, then: func(d *driver) {
+			d.put(record.None, "more", []byte("v"))
+			d.deferIO = true
+			d.pass(time.Minute)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, from := newLagOnATightDisk(t)
+			row.then(d)
+			kept := d.readable(Read{Offset: from})-d.readable(Read{Offset: from + 3}) == 3
+			shortened := d.r.Snapshots().HistoryShortened
+			if kept != row.kept || shortened != row.shortened {
+				t.Errorf("changes kept: %t, reported as shortened: %t; want %t and %t", kept, shortened, row.kept, row.shortened)
+			}
+		})
+	}
+}

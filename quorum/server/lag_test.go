@@ -48,3 +48,43 @@ func TestWhichRequestsTheCompactionLagServes(t *testing.T) {
 		})
 	}
 }
+
+func TestMemberReportsAShortenedHistoryUntilTheLagIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0, "metadata.log.max.snapshot.interval.ms=1000", "min.compaction.lag.ms=20000")
+		m, disk := c.leader(), newTightDisk(c.disk)
+		c.stop(m)
+		m.Disk = disk
+		c.start(m)
+		tight := c.status(c.leader()).Disk.ReserveBytes + 20<<20
+
+		for _, step := range []struct {
+			name     string
+			free     int64
+			idle     bool
+			gauge    float64
+			warnings int
+		}{
+			{name: "a snapshot with space", free: 1 << 40},
+			{name: "one without", free: tight, gauge: 1, warnings: 1},
+			{name: "a pause without space", free: tight, idle: true, gauge: 1, warnings: 1},
+			{name: "another snapshot", free: tight, gauge: 1, warnings: 1},
+			{name: "a snapshot with new space", free: 1 << 40, warnings: 1},
+			{name: "a second shortage", free: tight, gauge: 1, warnings: 2},
+			{name: "a pause with space", free: 1 << 40, idle: true, warnings: 2},
+		} {
+			disk.free.Store(step.free)
+			if step.idle {
+				time.Sleep(20 * time.Second)
+			} else if p, _ := c.produceRaw(m, build(t, -1, -1, -1, 1), -1); p.ErrorCode != 0 {
+				t.Fatalf("%s: %v", step.name, code(p.ErrorCode))
+			}
+			time.Sleep(3 * time.Second)
+
+			gauge, warnings := c.metric(m, "quorum_history_shortened"), len(m.logs.with("Ended the compaction lag"))
+			if gauge != step.gauge || warnings != step.warnings {
+				t.Errorf("after %s the gauge is %v with %d warnings, want %v with %d", step.name, gauge, warnings, step.gauge, step.warnings)
+			}
+		}
+	})
+}

@@ -81,6 +81,7 @@ func (l *Loop) logChanges(before, v *view) {
 	if i := v.Integrity; i.Corruption != "" && (before == nil || !i.CorruptAt.Equal(before.Integrity.CorruptAt)) {
 		l.Log.Error("Found corrupt data on the disk", "reason", i.Corruption)
 	}
+	l.logHistory(before, v)
 	if before == nil {
 		return
 	}
@@ -126,5 +127,17 @@ func (l *Loop) logChanges(before, v *view) {
 	if before.DiskLow != v.DiskLow {
 		l.Log.Warn("Free space crossed the reserve", "below", v.DiskLow, "reserve", l.dir.Reserve(),
 			"ballast", l.dir.HasBallast(), "reason", v.DiskAdvice)
+	}
+}
+
+// logHistory logs when a lack of space ends the compaction lag, and when the lag is back.
+func (l *Loop) logHistory(before, v *view) {
+	wasShortened := before != nil && before.Snapshots.HistoryShortened
+	switch isShortened := v.Snapshots.HistoryShortened; {
+	case isShortened && !wasShortened:
+		l.Log.Warn("Ended the compaction lag for lack of disk space, so readers can miss recent changes: expand the volume",
+			"offset", l.dir.History.Compacted().End, "bytes", v.DataBytes)
+	case wasShortened && !isShortened:
+		l.Log.Info("Resumed the compaction lag")
 	}
 }

@@ -204,6 +204,8 @@ func (s *Handlers) exposeOwn(e *promtext.Writer, v *published.View) {
 	e.Gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
 	e.Gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", promtext.Bool(d.BelowReserve))
 	e.Gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", promtext.Bool(d.Full))
+	e.Gauge("quorum_history_shortened", "1 from when a lack of space ends the compaction lag until the lag is back.",
+		promtext.Bool(v.Snapshots.HistoryShortened))
 	e.Gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
 	e.Gauge("quorum_data_bytes", "Size of the newest snapshot plus the log after it.", float64(d.DataBytes))
 	if d.DataLimitBytes > 0 {
