@@ -107,7 +107,8 @@ func metadataOf(topics ...string) *kmsg.MetadataRequest {
 }
 
 func (p *pair) askMetadata() {
-	p.ask("plain", &kmsg.ApiVersionsRequest{ClientSoftwareName: "interop", ClientSoftwareVersion: "1"})
+	p.ask("plain", &kmsg.ApiVersionsRequest{ClientSoftwareName: "interop", ClientSoftwareVersion: "1", NodeID: -1})
+	p.askSince(5, "other-cluster", &kmsg.ApiVersionsRequest{ClientSoftwareName: "interop", ClientSoftwareVersion: "1", ClusterID: new("other")})
 	p.ask("topic", metadataOf(p.topic))
 	p.ask("no-topics", metadataOf())
 	p.askSince(1, "all-topics", &kmsg.MetadataRequest{})

@@ -124,6 +124,40 @@ func TestNewClientFollowsARestoreBesideAnOldObserver(t *testing.T) {
 	})
 }
 
+// A Log appends through franz-go, which names the cluster that it knows, and is turned away by a new one.
+func TestLogAppendsAfterARestoreAndARecovery(t *testing.T) {
+	for name, replace := range map[string]func(*testing.T, *memquorum.Quorum){
+		"a restore": func(t *testing.T, q *memquorum.Quorum) {
+			next := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "next", ClusterID: "other", Net: q.Net})
+			q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
+		},
+		"a recovery": func(t *testing.T, q *memquorum.Quorum) { recoverFrom(t, q.Members[0], 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				log := openLog(t, q, "")
+				put := func(value string) {
+					done := make(chan error, 1)
+					log.AppendRecord(ctx, client.Record{Key: []byte("k"), Value: []byte(value)}, func(_ int64, err error) { done <- err })
+					if err := <-done; err != nil {
+						t.Fatalf("append %s: %v", value, err)
+					}
+				}
+
+				put("before")
+				for _, m := range q.Members {
+					m.Kill()
+				}
+				replace(t, q)
+				put("after")
+				wantContent(t, openTable(t, q, q.Net.Dial, ""), "", "k=after")
+			})
+		})
+	}
+}
+
 // The two quorums are in the same epoch, and n has the same offset in both, so only the cluster ID tells their logs apart.
 func TestUpdateDoesNotOverwriteTheValueOfAnotherQuorum(t *testing.T) {
 	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {

@@ -117,8 +117,8 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	r.Software, r.SoftwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
 	resp := kmsg.NewPtrApiVersionsResponse()
-	if r.Version >= 3 && !(software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)) {
-		resp.ErrorCode = int16(raft.InvalidRequest)
+	if code := c.checkApiVersions(r.Version, req); code != raft.NoError {
+		resp.ErrorCode = int16(code)
 		r.Answer = responseFrame(r.Header, resp)
 		return nil
 	}
@@ -167,6 +167,20 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	r.Answer = responseFrame(r.Header, resp)
 	return nil
+}
+
+// checkApiVersions validates a request, and turns away a client whose address for one of its brokers
+// has led it to another quorum (KIP-1242). Unlike Kafka it accepts any node ID, because Metadata
+// lists silent members at the leader's address (ADR 41).
+func (c *Codec) checkApiVersions(version int16, req *kmsg.ApiVersionsRequest) raft.ErrorCode {
+	namesSoftware := software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)
+	switch {
+	case version >= 3 && !namesSoftware:
+		return raft.InvalidRequest
+	case c.Serves == Clients && req.ClusterID != nil && *req.ClusterID != c.ClusterID:
+		return RebootstrapRequired
+	}
+	return raft.NoError
 }
 
 const kraftVersion = "kraft.version"

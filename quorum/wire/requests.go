@@ -89,7 +89,7 @@ func init() {
 		{SyncGroup, Range{0, 5}, Readers, converted(syncOf)},
 		{DescribeGroups, Range{0, 6}, Readers, parsed((*Codec).decodeDescribeGroups)},
 		{ListGroups, Range{0, 5}, Readers, converted(listOf)},
-		{ApiVersions, Range{0, 4}, Anyone, whole((*Codec).decodeApiVersions)},
+		{ApiVersions, Range{0, 5}, Anyone, whole((*Codec).decodeApiVersions)},
 		{CreateTopics, Range{2, 7}, Anyone, unsupported},
 		{DeleteTopics, Range{1, 6}, Anyone, unsupported},
 		{InitProducerID, Range{0, 5}, Appenders | Members, converted(initProducerIDOf)},

@@ -66,6 +66,7 @@ const (
 	FetchSessionNotFound      raft.ErrorCode = 70
 	MismatchedEndpointType    raft.ErrorCode = 114
 	UnsupportedEndpointType   raft.ErrorCode = 115
+	RebootstrapRequired       raft.ErrorCode = 129
 )
 
 // Header is the header of a request.
