@@ -134,6 +134,41 @@ func TestWatchPrintsValuesAndThenChanges(t *testing.T) {
 	}
 }
 
+func TestWatchWarnsOnlyIfItHasSkippedChanges(t *testing.T) {
+	for name, row := range map[string]struct {
+		lag, key, want string
+		warnings       int
+	}{
+		"within the lag":              {lag: "300000", key: "f/a", want: "f/a\t1\nf/a\t2\n"},
+		"its key is compacted":        {lag: "0", key: "f/a", want: "f/a\t2\n", warnings: 1},
+		"another prefix is compacted": {lag: "0", key: "other"},
+	} {
+		properties := []string{"metadata.log.max.snapshot.interval.ms=1000", "min.compaction.lag.ms=" + row.lag}
+		withShell(t, memquorum.Options{Voters: 1, Properties: properties}, func(s shell) {
+			laptop, member := s.q.Net.AddHost("laptop"), s.q.Leader().IP
+			env, stdout, stderr := s.env("", "watch", "f/")
+			env.Dial = s.q.Net.DialFrom(laptop)
+			interrupt := background(s.t, env)
+			time.Sleep(time.Second)
+
+			s.q.Net.Cut(laptop, member, true)
+			s.want("", "put "+row.key+" 1", 0, "")
+			s.want("", "put "+row.key+" 2", 0, "")
+			time.Sleep(3 * time.Second)
+			s.q.Net.Heal(laptop, member)
+			time.Sleep(5 * time.Second)
+			s.want("", "put f/b 1", 0, "")
+			time.Sleep(time.Second)
+			interrupt()
+
+			want := row.want + "f/b\t1\n"
+			if stdout.String() != want || strings.Count(stderr.String(), "skipped changes") != row.warnings {
+				s.t.Errorf("%s: got %q and %q, want %q and %d warnings", name, stdout, stderr, want, row.warnings)
+			}
+		})
+	}
+}
+
 func TestOtherFormatsAreNotTakenForDeletions(t *testing.T) {
 	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
 		for _, in := range []string{"k=v\n", "k,v\nl,w\n", "k;v", "k v\nplain\n", "# flags\nk=v\n"} {

@@ -96,6 +96,9 @@ type TableStatus struct {
 	// Err is set while the table cannot follow the log for a reason that needs attention, such as a
 	// revoked password, ErrTooManyKeys or ErrReloading. The table keeps retrying.
 	Err error
+	// WatchSkips counts how often a Watch of this table may have skipped changes: its loop was too
+	// slow, the member had compacted them, or the table has loaded again.
+	WatchSkips int
 }
 
 // tableState is an immutable state of a Table.
@@ -105,7 +108,8 @@ type tableState struct {
 	stale       bool
 	lastContact time.Time
 	err         error
-	failures    int           // counts the distinct values of err so far
+	failures    int // counts the distinct values of err so far
+	watchSkips  int
 	replaced    chan struct{} // closed when there is a newer state
 }
 

@@ -14,7 +14,7 @@ func (t *Table) View() TableView {
 	s := t.state.Load()
 	return TableView{state: s, Status: TableStatus{
 		ClusterID: s.position.cluster, Offset: s.position.offset, Keys: s.entries.Len(),
-		Stale: s.stale, LastContact: s.lastContact, Err: s.err,
+		Stale: s.stale, LastContact: s.lastContact, Err: s.err, WatchSkips: s.watchSkips,
 	}}
 }
 

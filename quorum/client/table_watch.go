@@ -39,6 +39,7 @@ const (
 // A slow loop never blocks the table. If it falls far behind, or the table has to load again, Watch skips intermediate values
 // and yields the difference to the current state. Applying the events to a map always reproduces the table.
 // With default settings, far behind means five minutes or 16 MiB; docs/guarantees.md lists the exceptions.
+// TableStatus.WatchSkips tells that it has happened.
 func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		w := &watcher{}

@@ -38,7 +38,7 @@ a tab, VALUE, or only KEY if the key was deleted. With -o json each line is an e
 current values.
 
 The command waits out any outage, and warns on standard error after --timeout without contact. If it cannot see every change,
-because it was disconnected or its output was blocked for long, it prints the difference to the current state.`,
+because it was disconnected or its output was blocked for long, it warns there too, and prints the difference to the current state.`,
 		Example: `  quorum watch flags/ --bootstrap-server 127.0.0.1:9092
   quorum watch flags/ --changes-only --count 1 --bootstrap-server 127.0.0.1:9092
   quorum watch -o json --bootstrap-server 127.0.0.1:9092`,
@@ -72,7 +72,7 @@ func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlag
 	defer warner.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	warner.Go(func() { warnWithoutContact(ctx, e, t, max(r.timeout, 3*time.Second)) })
+	warner.Go(func() { warnOfGaps(ctx, e, t, max(r.timeout, 3*time.Second)) })
 	encoder := jsonLines(e.Stdout)
 	loaded, changes := false, uint(0)
 	for event, err := range t.Watch(ctx) {
@@ -99,18 +99,25 @@ func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlag
 	return nil
 }
 
-// warnWithoutContact prints a message when the table loses or regains contact with the quorum. Without
-// it, an outage would look like a log without changes.
-func warnWithoutContact(ctx context.Context, e *Env, t *client.Table, limit time.Duration) {
+// warnOfGaps prints a message when the watch skips changes, and when the table loses or regains
+// contact with the quorum. Without it, both would look like a log without those changes.
+func warnOfGaps(ctx context.Context, e *Env, t *client.Table, limit time.Duration) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	for wasLost := false; ; {
+	for wasLost, skips, ended := false, 0, false; !ended; {
 		select {
 		case <-ctx.Done():
-			return
+			ended = true // after a last look, because --count can end the watch right after a skip
 		case <-ticker.C:
 		}
-		lost := time.Since(t.Status().LastContact) > limit
+
+		status := t.Status()
+		if status.WatchSkips > skips {
+			fmt.Fprintln(e.Stderr, "warning: the watch fell behind and may have skipped changes; it prints the latest value of each key")
+		}
+		skips = status.WatchSkips
+
+		lost := time.Since(status.LastContact) > limit
 		if lost && !wasLost {
 			fmt.Fprintf(e.Stderr, "warning: no contact with the quorum for %s; retrying\n", limit)
 		} else if wasLost && !lost {
