@@ -52,7 +52,7 @@ func (s *syncer) explain(err error) error {
 	case isLookup:
 		summary = "the host name cannot be resolved"
 	case isCertificate:
-		summary = "the program's certificate cannot be verified"
+		summary = "the program's certificate cannot be verified: for a private CA, set SSL_CERT_FILE to its certificate"
 	case isNetwork && network.Timeout():
 		return fmt.Errorf("the program has not responded within %s: raise --timeout if its reload takes longer", s.Timeout)
 	case isOperation:

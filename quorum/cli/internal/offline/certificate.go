@@ -28,8 +28,8 @@ func newCertificate(env *Env) *cobra.Command {
 		Long: `Create the files that a quorum needs for TLS and authentication. DIR holds the CA that signs all certificates of one
 quorum, so keep it secret: its key gives full access. DIR is created if it does not exist.
 
---node-id writes a member's files to DIR/member-ID. Copy that directory to the member's machine, and set QUORUM_ACCESS_FILE to
-the access.properties in it before "quorum run". --user writes a user's files to DIR/user-NAME: client.properties for
+--node-id writes a member's files to DIR/member-ID. Copy that directory to the member's machine, and pass its
+access.properties to "quorum run" as --access-file. --user writes a user's files to DIR/user-NAME: client.properties for
 --command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
 admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
 --backup writes the files for "quorum backup run" to DIR/backup-9999. They allow only fetching, and hold nothing about users.
@@ -196,7 +196,7 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 		if f.observer {
 			kind = "an observer"
 		}
-		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member,
+		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with --access-file …/%s\n", made.Member,
 			kind, accessFile)
 	}
 	if made.User != "" {
