@@ -18,6 +18,7 @@ import (
 var (
 	errNotWritten = errors.New("the files have not been written yet")
 	errNoContact  = errors.New("no member responds with current data")
+	errReplaced   = errors.New("the directory was deleted or replaced, and has not been written since")
 	errStale      = errors.New("the files may be out of date")
 )
 
@@ -27,6 +28,9 @@ type health struct {
 	// behind gets a value when a caller waits for a later offset than the files have. One request to the leader serves all
 	// callers, so its capacity is 1.
 	behind chan struct{}
+	// needsRepair is like behind, for a caller that finds the directory replaced or unrepaired.
+	needsRepair chan struct{}
+	isReplaced  func() bool // keyfiles.Dir.Replaced
 
 	mu    sync.Mutex
 	state state
@@ -87,6 +91,17 @@ func (h *health) get() state {
 	return s
 }
 
+// observe is get for the endpoints, which must not vouch for a directory that has lost its name.
+func (h *health) observe() state {
+	isReplaced := h.isReplaced()
+	s := h.get()
+	if isReplaced {
+		s.notReady = errReplaced
+		s.repairErr = cmp.Or(s.repairErr, errReplaced)
+	}
+	return s
+}
+
 func (h *health) update(modify func(*state)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,12 +113,15 @@ func (h *health) endpoints() healthport.Endpoints {
 }
 
 func (h *health) ready() (string, error) {
-	s := h.get()
+	s := h.observe()
 	return fmt.Sprintf("ok; last contact %s ago", time.Since(s.lastContact).Round(time.Second)), s.notReady
 }
 
 func (h *health) status(r *http.Request) any {
-	s := h.get()
+	s := h.observe()
+	if s.repairErr != nil {
+		signal(h.needsRepair)
+	}
 	if wanted, _ := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64); wanted > s.Offset {
 		signal(h.behind)
 	}
@@ -119,7 +137,7 @@ func (h *health) status(r *http.Request) any {
 }
 
 func (h *health) writeMetrics(w *promtext.Writer) {
-	s := h.get()
+	s := h.observe()
 	age := time.Since(s.lastContact).Seconds()
 	rejected := s.rejection() != nil || cannotLoad(s.contactErr)
 	w.Gauge("quorum_sync_last_contact_age_seconds", "Time since the last contact with the quorum, or since the start.", age)

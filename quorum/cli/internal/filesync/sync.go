@@ -63,7 +63,11 @@ type syncer struct {
 
 func newSyncer(o Options) *syncer {
 	s := &syncer{
-		Options: o, health: &health{prefix: o.Prefix, behind: make(chan struct{}, 1)},
+		Options: o,
+		health: &health{
+			prefix: o.Prefix, isReplaced: o.Dir.Replaced,
+			behind: make(chan struct{}, 1), needsRepair: make(chan struct{}, 1),
+		},
 		warnings: &warnings{log: o.Log, logged: map[series]loggedWarning{}}, receivers: newReceivers(o.NotifyURLs), verified: time.Now(),
 	}
 	s.health.state = state{Result: Result{Origin: o.Dir.Origin(), Files: o.Dir.Len()}, notReady: s.readiness(nil), lastContact: time.Now()}
@@ -138,7 +142,7 @@ func Run(ctx context.Context, o Options, listener net.Listener) {
 		} else if ctx.Err() == nil {
 			s.warn("Cannot load the keys; keeping the files", err)
 			s.health.update(func(now *state) { now.contactErr = err })
-			s.repairIfDue()
+			s.repairIfDue(repairInterval)
 			sleep.For(ctx, pauseAfter(err))
 		}
 	}
@@ -198,7 +202,7 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 			s.health.update(func(now *state) { now.Offset = view.Status.Offset })
 		}
 		s.noteContact(view.Status)
-		s.repairIfDue()
+		s.repairIfDue(repairInterval)
 		previous = view
 		timer.Reset(s.untilNextTask(retryAt))
 		select {
@@ -206,6 +210,8 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 			return
 		case <-view.Replaced():
 		case <-timer.C:
+		case <-s.health.needsRepair:
+			s.repairIfDue(retryInterval)
 		}
 		due = writeErr != nil && !time.Now().Before(retryAt)
 	}
@@ -320,9 +326,10 @@ func (s *syncer) checkState(files []keyfiles.File, origin keyfiles.Origin) error
 	})
 }
 
-// repairIfDue restores the files that another program has edited or deleted. It needs no quorum.
-func (s *syncer) repairIfDue() {
-	if time.Since(s.verified) < repairInterval {
+// repairIfDue restores the files that another program has edited, deleted or replaced, at most once
+// in an interval. It needs no quorum.
+func (s *syncer) repairIfDue(interval time.Duration) {
+	if time.Since(s.verified) < interval {
 		return
 	}
 	s.verified = time.Now()

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -53,6 +54,8 @@ type Origin struct {
 // Nothing is synced to disk, which would delay every change. After a power failure, the checksum in the version's name tells
 // whether its files are intact.
 type Dir struct {
+	identity atomic.Pointer[identity] // nil while no directory is locked
+
 	root    *os.Root
 	lock    io.Closer
 	origin  Origin
@@ -100,6 +103,9 @@ func (d *Dir) load() error {
 	if err != nil {
 		return err
 	}
+	if err := d.identify(); err != nil {
+		return err
+	}
 	_ = d.root.Chmod(lockFile, 0o644) // so that other users can copy the whole directory
 	if text, err := d.root.ReadFile(originFile); err == nil {
 		_ = json.Unmarshal(text, &d.origin) // a power failure may have emptied it
@@ -138,10 +144,16 @@ func (d *Dir) owns(e fs.DirEntry) bool {
 
 // Close unlocks the directory. The files stay.
 func (d *Dir) Close() {
+	d.unlock()
+	_ = d.root.Close()
+}
+
+func (d *Dir) unlock() {
+	d.identity.Store(nil)
 	if d.lock != nil {
 		_ = d.lock.Close()
+		d.lock = nil
 	}
-	_ = d.root.Close()
 }
 
 // Origin returns the origin of the files, which is zero if it is unknown.
@@ -180,6 +192,14 @@ func (d *Dir) Write(files []File, origin Origin) (changed bool, err error) {
 	if err := used.check(); err != nil {
 		return false, err
 	}
+
+	if d.Replaced() {
+		return d.takeOver(files, origin)
+	}
+	return d.write(files, origin)
+}
+
+func (d *Dir) write(files []File, origin Origin) (changed bool, err error) {
 	wanted := contentsOf(files)
 	if !d.Written() {
 		return d.swap(files, wanted, origin, nil)

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"time"
 )
 
@@ -16,8 +14,8 @@ func (d *Dir) Repair(now time.Time) (repaired bool, err error) {
 	if !d.Written() {
 		return false, nil
 	}
-	if err := d.reopenIfGone(); err != nil {
-		return false, err
+	if d.Replaced() {
+		return d.takeOver(d.current.files.sorted(), d.origin)
 	}
 	sum := d.metadataSum(now) // before the files are read, so that an edit during the comparison causes another one
 	if sum != 0 && sum == d.current.intactSum {
@@ -45,21 +43,6 @@ func (d *Dir) compareAndRestore() (repaired bool, err error) {
 	repaired, err = d.swap(wanted.sorted(), wanted, d.origin, &version{name: edited.name, files: intact})
 	edited.damaged = false // if it is still current, the next call tries again
 	return repaired, err
-}
-
-// reopenIfGone creates and locks the directory again if its lock file is gone. The Dir still knows which files it should have.
-func (d *Dir) reopenIfGone() error {
-	if _, err := os.Stat(filepath.Join(d.root.Name(), lockFile)); err == nil {
-		return nil
-	}
-	reopened, err := Open(d.root.Name())
-	if err != nil {
-		return err
-	}
-	d.Close()
-	d.root, d.lock, d.spare = reopened.root, reopened.lock, nil
-	d.current.root = d.root
-	return nil
 }
 
 // setAsideForeignLinks frees the top-level names that link to something else. Write saves the time of reading each link.
