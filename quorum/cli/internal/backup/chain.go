@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -211,8 +212,12 @@ func (w *chainWriter) putLog(ctx context.Context, next written, h header, body [
 	}
 	next.digest, next.logBytes = w.digest.Sum(nil), next.logBytes+int64(len(body))
 	w.mark, w.putAt = last, time.Now()
-	w.written.Store(&next)
+	previous := w.written.Swap(&next)
 	w.health.stored(w.history, next.last)
+
+	if previous != nil && store.Lost(w.Store, w.path()+"/"+previous.last.name()) {
+		w.checker.enqueue(w) // nothing after the gap can be restored, so do not wait for the regular check
+	}
 	return nil
 }
 

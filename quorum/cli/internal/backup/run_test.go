@@ -412,6 +412,22 @@ func TestACheckFindsDamageInTheOpenChain(t *testing.T) {
 	})
 }
 
+func TestTheNextWriteNoticesAnOlderCopyOfTheDirectory(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup(func(o *Options) { o.Store = w.store }).current()
+		copied := objectNames(w, w.store)
+		w.putEverySecond(7)
+		for _, name := range objectNames(w, w.store) {
+			if !slices.Contains(copied, name) {
+				must(w, w.store.Delete(w.Context(), name))
+			}
+		}
+
+		w.put("key", "value")
+		b.await(10*time.Second, status.BackupCheckFailed, "cannot be restored")
+	})
+}
+
 func TestACheckComparesWithWhatTheQuorumCommitted(t *testing.T) {
 	inWorld(t, oneVoter, func(w *world) {
 		b := w.startBackup(checkEveryMinute).current()

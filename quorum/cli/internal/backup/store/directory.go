@@ -33,6 +33,17 @@ func (s shareFS) SyncDir(dir string) error {
 	return nil
 }
 
+// Lost reports whether a directory lacks an object, as it does after an older copy or an empty mount
+// point has taken its path. It is false for a bucket, where each look would cost a request.
+func Lost(s Store, name string) bool {
+	d, isDirectory := s.(*directory)
+	if !isDirectory {
+		return false
+	}
+	_, err := d.fs.Stat(path.Join(d.root, name))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 func (d *directory) checkRoot() error {
 	info, err := d.fs.Stat(d.root)
 	switch {
