@@ -49,6 +49,9 @@ func TestPageStandaloneWithoutTLS(t *testing.T) {
 	}
 	s := newSite(t)
 	for _, b := range blocksOf(t, "standalone.md", "") {
+		if strings.HasPrefix(b.script, b.place()+"\nstop") { // as after a new login, which leaves the processes running
+			b.script = b.place() + "\nenv -i PATH=\"$PATH\" bash -e <<'LOGIN'\n. ./quorum.env\n" + b.script + "LOGIN\n"
+		}
 		if b.section != "TLS" && !strings.HasSuffix(b.place(), ", with TLS") {
 			s.follow(b)
 		}
@@ -184,6 +187,7 @@ func (s *site) reboot() []string {
 		s.terminals[machine].close(s.t)
 		s.open(machine, machine)
 		s.terminals[machine].paste(s.t, ". ./quorum.env\n")
+		s.terminals[machine].paste(s.t, "{ stop 2>&1 || true; } | grep 'not running'\n") // its process ID is stale
 	}
 	for _, script := range []string{"rm quorum.log; start\n", "ready\ngrep 'Started with TLS.*plainClients=false' quorum.log\n"} {
 		for _, machine := range members {
