@@ -244,6 +244,8 @@ type (
 		Repaired         bool // the sender's process began with a log that replaces a corrupt one (same tagged field)
 
 		Uptime time.Duration // age of the sender's process, which its driver adds (same tagged field); 0 if not reported
+		// Stopping is set if the sender is about to exit. The leader's driver adds it.
+		Stopping bool
 	}
 	// FetchSnapshotRequest asks for bytes of a snapshot (KIP-630).
 	FetchSnapshotRequest struct {

@@ -109,7 +109,7 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 			refusals = append(refusals, why)
 		case slices.ContainsFunc(candidates, func(c ReplicaKey) bool { return l.voterIndex(c) == i }):
 			return k, ""
-		case best < 0, l.canCatchUpAtOnce(n, p) && p.startedBefore(&l.voters[best]):
+		case best < 0, !p.stopping && l.canCatchUpAtOnce(n, p) && p.startedBefore(&l.voters[best]):
 			best = i
 		}
 	}
@@ -142,15 +142,33 @@ func (l *leaderState) whyIneligible(n *Node, i int) string {
 		return fmt.Sprintf("node %d has not fetched for %v", p.key.ID, time.Duration(n.now-p.lastFetch).Round(time.Millisecond))
 	case p.belowReserve:
 		return fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID)
+	case p.stopping && !n.leaving():
+		return fmt.Sprintf("node %d is stopping", p.key.ID)
 	}
 	return ""
 }
 
-// compareForSuccession orders voters with free disk space first, then by log length.
+// leaving reports whether the leader steps down even if its handoff fails.
+func (n *Node) leaving() bool { return n.stopping() || n.removed() }
+
+// needsStoppingSuccessor reports whether the leader has to step down, and no voter that keeps
+// running can take over.
+func (l *leaderState) needsStoppingSuccessor(n *Node) bool {
+	best, why := l.bestTarget(n, nil)
+	return n.leaving() && (why != "" || l.voter(best).stopping)
+}
+
+// compareForSuccession orders voters with free disk space first, then those that are not stopping,
+// and then by log length.
 func compareForSuccession(a, b *progress) int {
 	switch {
 	case a.belowReserve != b.belowReserve:
 		if a.belowReserve {
+			return 1
+		}
+		return -1
+	case a.stopping != b.stopping:
+		if a.stopping {
 			return 1
 		}
 		return -1
@@ -203,6 +221,10 @@ func (n *Node) convergeOrPause() {
 	}
 	if p.belowReserve { // the target's disk has filled up since the handoff began
 		n.abortHandoff(fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID))
+		return
+	}
+	if p.stopping && !l.needsStoppingSuccessor(n) { // an idle target reports that only when it is woken
+		n.abortHandoff(fmt.Sprintf("node %d is stopping", p.key.ID))
 		return
 	}
 	if t.status.Phase == HandoffConverging {
@@ -270,8 +292,12 @@ func (n *Node) abortHandoff(why string) {
 	t := &n.handoff
 	t.status.Phase, t.status.Message = HandoffAborted, why
 	n.leader.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
-	if n.role == Leader && (n.stopping() || n.removed()) {
-		if target, refusal := n.pickTarget(Handoff{Target: NoReplica}); t.misses > maxTargetProbes && refusal == "" && target != t.status.Target {
+	if n.role == Leader && n.leaving() {
+		p := n.leader.voter(t.status.Target)
+		target, refusal := n.pickTarget(Handoff{Target: NoReplica})
+		hasOther := refusal == "" && target != t.status.Target
+		avoidsStopping := p != nil && p.stopping && !n.leader.needsStoppingSuccessor(n)
+		if hasOther && (t.misses > maxTargetProbes || avoidsStopping) {
 			n.leave()
 			return
 		}

@@ -17,6 +17,7 @@ type progress struct {
 	heard            Instant // when the voter last sent a request; Unknown if it has sent none
 	started          Instant // when its process started; Never if it has not reported that
 	belowReserve     bool
+	stopping         bool           // it is about to exit
 	identified       bool           // the replica states its key in the handshake of its connections
 	lastConn         ConnID         // the connection of its last Fetch
 	maxAcked         int64          // the highest offset that the voter has acknowledged
@@ -377,6 +378,7 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	p.key = r.Replica
 	p.end, p.lastFetch = r.Offset, n.now
 	p.highWatermark, p.belowReserve = r.HighWatermark, r.BelowReserve
+	p.stopping = r.Stopping
 	p.identified, p.lastConn = in.From != nil, in.Conn
 	p.started = Never
 	if r.Uptime > 0 {
