@@ -25,6 +25,8 @@ func newRun(env *Env) *cobra.Command {
 		Use:   "run --config FILE",
 		Short: "Run one member of a quorum",
 		Long: `Run one member of a quorum until SIGINT, SIGTERM or SIGHUP. A leader hands off its leadership before it stops.
+Another member serves its Tables and sidecars until they have their next connection, for at most 30 s. A second signal
+ends the process at once.
 
 The directory must be formatted (quorum format), unless the file sets cluster.id: then an empty directory joins that quorum as
 an observer. A voter listed in controller.quorum.voters first checks with the other voters that it is really new, because its

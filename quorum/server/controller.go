@@ -93,6 +93,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	if r.Tag != nil {
 		f.BelowReserve = r.Tag.BelowReserve
 		f.Uptime = r.Tag.Uptime
+		f.Stopping = r.Tag.Load != nil && r.Tag.Load.Capacity == 0
 	}
 	arrived := l.now()
 	ask(l, r, r.inbound(f), func(fetched replica.FetchResult) {

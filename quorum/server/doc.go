@@ -27,7 +27,7 @@
 // # Startup and shutdown
 //
 // All listeners are bound before the replica may request a vote, since a leader must be reachable. They are closed last,
-// after the handoff and the last response.
+// after the handoff or the wait for readers (shutdown.go), and the last response.
 //
 // # Reading order
 //

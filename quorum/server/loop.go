@@ -44,7 +44,7 @@ type Loop struct {
 	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
 
 	fatal    *Fatal
-	stopping bool
+	shutdown shutdownState
 	stopped  bool // the replica has finished its graceful shutdown
 	over     bool // the loop has ended; the replica gets no more events
 
@@ -55,6 +55,7 @@ type Loop struct {
 	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
 	currentAt      raft.Instant // when this member last knew that it had all committed records; -1 for never
 	caughtUp       bool
+	fetchFailed    bool // the last request to the leader has failed, or was a Fetch that it rejected
 	nextPrune      raft.Instant
 	late           raft.Instant // the last deadline counted as missed, so that it is counted only once
 
@@ -89,7 +90,7 @@ func (l *Loop) Start() { l.apply(l.replica.Start(l.now())) }
 
 // Due returns when the loop must run next.
 func (l *Loop) Due() raft.Instant {
-	return min(l.replica.Deadline(), l.guard.Deadline(), l.now().Add(beatEvery))
+	return min(l.replica.Deadline(), l.guard.Deadline(), l.drainDue(), l.now().Add(beatEvery))
 }
 
 // Tick fires the timers that have expired.
@@ -98,14 +99,7 @@ func (l *Loop) Tick() {
 	l.probeForOriginal()
 	l.repairGroupRecords()
 	l.maintainReaders()
-}
-
-// Stop begins a graceful shutdown. A leader first hands off its leadership, or else lets its observers
-// fetch the last commits; other members stop immediately.
-func (l *Loop) Stop() {
-	l.stopping = true
-	l.Log.Info("Stopping", "role", l.replica.Status().Role.String(), "epoch", l.epoch)
-	l.step(replica.Core{Event: raft.Shutdown{Timeout: l.cfg.ShutdownTimeout}})
+	l.continueDrain()
 }
 
 // Ended reports whether the member has stopped, after Stop or because of a *Fatal.
@@ -297,6 +291,9 @@ func (l *Loop) Replied(r transport.Reply) {
 		return
 	}
 	fetch, ok := r.Outcome.Response.(raft.FetchResponse)
+	if r.To.ID == l.replica.Leader() {
+		l.fetchFailed = r.Outcome.Response == nil || fetch.Error != raft.NoError
+	}
 	if !ok {
 		l.step(replica.Core{Event: r.Outcome})
 		return

@@ -88,6 +88,9 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 			l.Publish()
 			return err
 		}
+		if giveUp == nil && l.shutdown.phase == stoppingReplica {
+			giveUp = time.After(l.shutdown.timeout + time.Second)
+		}
 		p.release(t)
 		select {
 		case <-p.wanted:
@@ -99,13 +102,13 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 		case <-stop:
 			p.round(<-p.idle)
 			l.Stop()
-			stop, giveUp = nil, time.After(p.cfg.ShutdownTimeout+time.Second)
+			stop = nil
 		case <-giveUp:
 			<-p.idle
 			if over, err := l.Ended(); over {
 				return err
 			}
-			p.Log.Warn("Stopped without a successor: no voter took over the leadership in time", "duration", p.cfg.ShutdownTimeout)
+			p.Log.Warn("Stopped without a successor: no voter took over the leadership in time", "duration", l.shutdown.timeout)
 			return nil
 		case <-p.Kill:
 			<-p.idle

@@ -202,7 +202,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	servers := p.serveKafka(listeners)
 	p.servers.Store(&servers)
 
-	err := p.runLoop(p.afterReaderDrain(ctx), l)
+	err := p.runLoop(ctx, l)
 	p.end() // unblocks goroutines that wait in Post
 	close(p.flushes)
 

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -19,9 +18,6 @@ const (
 	poolEvery = time.Second // how often the leader rebuilds the pool and sends it to each replica
 	// refusedReaderPause is the throttle time of a refused Fetch. The client waits on its side, so its connection is idle.
 	refusedReaderPause = time.Second
-	// readerDrainTime is how long a stopping member keeps running before it sends its readers to the
-	// leader. In that time the leader takes it out of the pool, and so does not send them back.
-	readerDrainTime = time.Second
 	// largeLoad is the size of the data from which a new Table goes to the best member before its load, and not after it. A member
 	// has no index of keys, so this is the size for all prefixes together. Less is cheaper to send than to wait for a handshake.
 	largeLoad = 256 << 10
@@ -122,13 +118,14 @@ type readerPool struct {
 	next    raft.Instant                  // when maintainReaders runs next
 }
 
-// ownLoad is what this member reports to the leader. A capacity of 0 asks the leader to send no readers.
-func (s *server) ownLoad() *wire.ReaderLoad {
-	n, capacity := s.readers.Load()
-	if s.drainingReaders.Load() {
+// ownLoad is what this member reports to the leader. A capacity of 0 says that it is stopping, and
+// wants neither readers nor the leadership.
+func (l *Loop) ownLoad() *wire.ReaderLoad {
+	n, capacity := l.readers.Load()
+	if l.shutdown.phase != notStopping {
 		capacity = 0
 	}
-	return &wire.ReaderLoad{ID: s.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
+	return &wire.ReaderLoad{ID: l.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
 }
 
 // resetPool forgets the pool of an earlier epoch.
@@ -242,23 +239,4 @@ func (l *Loop) usePool(leader raft.NodeID, voters raft.VoterSet, loads []wire.Re
 		})
 	}
 	l.readers.SetPool(l.now(), leader, pool)
-}
-
-// afterReaderDrain returns a context that ends when ctx does. On a follower that has readers it ends
-// up to readerDrainTime later, so that the leader can first stop sending readers to this member.
-func (p *process) afterReaderDrain(ctx context.Context) context.Context {
-	drained, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p.workers.Go(func() {
-		defer cancel()
-		select {
-		case <-ctx.Done():
-		case <-p.done:
-			return
-		}
-		if n, _ := p.readers.Load(); n > 0 && p.view.Load().Role == raft.Follower {
-			p.drainingReaders.Store(true)
-			sleeper(p.ended, p.Kill)(min(readerDrainTime, p.cfg.ShutdownTimeout))
-		}
-	})
-	return drained
 }

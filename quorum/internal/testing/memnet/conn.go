@@ -15,7 +15,7 @@ type conn struct {
 	network       *Network
 	in, out       *stream
 	local, remote netip.AddrPort
-	host          *host
+	host, peer    *host
 	wrote         atomic.Bool
 	once          sync.Once
 }
@@ -26,10 +26,12 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	weight := max(c.peer.weight.Load(), 1)
 	if first := !c.wrote.Swap(true); first && len(b) > 0 && b[0] == handshakeRecord {
-		c.host.handshake()
+		c.peer.countPeerHandshake()
+		c.host.handshake(weight)
 	}
-	n, err := c.out.write(b, c.host.message())
+	n, err := c.out.write(b, c.host.message(weight))
 	return n, c.wrap("write", err)
 }
 

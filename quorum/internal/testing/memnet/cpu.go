@@ -3,6 +3,7 @@ package memnet
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,6 +21,8 @@ type Usage struct {
 	Dials      int           // including those that failed
 	Handshakes int           // TLS handshakes that it has computed, as a client or as a server
 	Busy       time.Duration // the cost of all its work
+
+	PeerHandshakes int // TLS handshakes that its peers have computed for it
 }
 
 // SetCPU sets the costs of a host's work from now on. By default all work is free.
@@ -29,6 +32,9 @@ func (n *Network) SetCPU(ip netip.Addr, cpu CPU) {
 	defer h.mu.Unlock()
 	h.cpu = cpu
 }
+
+// SetWeight lets a host stand for several: its peers pay that many times for what they send to it.
+func (n *Network) SetWeight(ip netip.Addr, hosts int) { n.host(ip).weight.Store(int64(hosts)) }
 
 // Usage returns what a host has done so far.
 func (n *Network) Usage(ip netip.Addr) Usage {
@@ -46,6 +52,7 @@ func (n *Network) host(ip netip.Addr) *host {
 type host struct {
 	link    link
 	inbound inbound
+	weight  atomic.Int64
 
 	mu        sync.Mutex
 	cpu       CPU
@@ -59,23 +66,29 @@ func (h *host) countDial() {
 	h.usage.Dials++
 }
 
+func (h *host) countPeerHandshake() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.usage.PeerHandshakes++
+}
+
 // handshakeRecord is the first byte that each side of a TLS connection sends.
 const handshakeRecord = 0x16
 
 // handshake blocks until the host has computed a handshake.
-func (h *host) handshake() {
+func (h *host) handshake(weight int64) {
 	h.mu.Lock()
 	h.usage.Handshakes++
-	wait := h.work(h.cpu.Handshake)
+	wait := h.work(h.cpu.Handshake * time.Duration(weight))
 	h.mu.Unlock()
 	<-after(wait)
 }
 
 // message returns how long it takes until the host has sent a message.
-func (h *host) message() time.Duration {
+func (h *host) message(weight int64) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.work(h.cpu.Message)
+	return h.work(h.cpu.Message * time.Duration(weight))
 }
 
 // work queues a piece of work, and returns the time until it is done. The caller holds mu.

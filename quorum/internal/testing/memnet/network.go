@@ -211,9 +211,10 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 	n.dials++
 	source := netip.AddrPortFrom(from, uint16(firstSourcePort+n.dials%sourcePorts))
 	out, in := n.newStream(route{from, to.Addr()}), n.newStream(route{to.Addr(), from})
-	l.backlog = append(l.backlog, &conn{network: n, in: out, out: in, local: to, remote: source, host: n.host(to.Addr())})
+	client, server := n.host(from), n.host(to.Addr())
+	l.backlog = append(l.backlog, &conn{network: n, in: out, out: in, local: to, remote: source, host: server, peer: client})
 	l.changed.Broadcast()
-	return &conn{network: n, in: in, out: out, local: source, remote: to, host: n.host(from)}, nil
+	return &conn{network: n, in: in, out: out, local: source, remote: to, host: client, peer: server}, nil
 }
 
 func (n *Network) destination(address string) (netip.AddrPort, error) {

@@ -34,6 +34,8 @@ type Options struct {
 	ClusterID  string          // the default is the constant ClusterID
 	Rate       memnet.Rate     // the sending rate of each member; the default is no limit
 	Net        *memnet.Network // nil creates a new network; quorums that share one need different Names
+
+	Run func(context.Context, server.Options) error // runs a member; the default is server.Run
 }
 
 // Quorum is a running quorum.
@@ -65,6 +67,9 @@ func New(t *testing.T, o Options) *Quorum {
 	o.Name, o.ClusterID = cmp.Or(o.Name, "q"), cmp.Or(o.ClusterID, ClusterID)
 	if o.Net == nil {
 		o.Net = memnet.New(time.Millisecond)
+	}
+	if o.Run == nil {
+		o.Run = server.Run
 	}
 	q := &Quorum{Net: o.Net, options: o}
 	q.Quorum = &rig.Quorum{T: t, ClusterID: o.ClusterID, HTTP: o.Net.HTTPClient(), Timeout: time.Minute}
@@ -110,7 +115,7 @@ func (q *Quorum) add(id raft.NodeID) *Member {
 			Log: slog.New(slog.NewTextHandler(q.T.Output(), nil)).With("member", m.Host),
 		}
 		return func(ctx context.Context) error {
-			if err := server.Run(ctx, o); !errors.Is(err, server.ErrKilled) {
+			if err := q.options.Run(ctx, o); !errors.Is(err, server.ErrKilled) {
 				return err
 			}
 			return nil

@@ -225,6 +225,9 @@ func (m *Member) Start() {
 // Running reports whether the member was started, and the test has not waited for its exit yet.
 func (m *Member) Running() bool { return m.stop != nil }
 
+// Signal sends a running member SIGTERM, and does not wait for its exit.
+func (m *Member) Signal() { m.stop() }
+
 // End stops a member like SIGTERM, or kills it like SIGKILL. It returns the result of Wait.
 func (m *Member) End(kill bool) error {
 	m.quorum.T.Helper()

@@ -159,7 +159,7 @@ func decode(w http.ResponseWriter, r *http.Request, into any) error {
 // leader, it writes an error response or a redirect and reports false.
 func askLeader[T any](s *Handlers, w http.ResponseWriter, r *http.Request, id raft.RequestID, event raft.Event) (answer T, ok bool) {
 	v := s.View()
-	if v == nil || v.Draining {
+	if v == nil || v.Stopping {
 		WriteProblem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is starting or stopping"})
 		return answer, false
 	}

@@ -32,6 +32,9 @@ const (
 
 // Balancer tracks the readers of one member. It is safe for concurrent use.
 type Balancer struct {
+	// MovesPerSecond limits the moves that even out the load. Change it only before the first Fetch.
+	MovesPerSecond int
+
 	self raft.NodeID
 	mode config.ReadReplicas
 
@@ -41,6 +44,7 @@ type Balancer struct {
 	count    int // how many of the connections in conns are served by this member
 	leaving  int // how many of those are already connecting to another member
 	pool     pool
+	draining bool // see SetDraining
 
 	moves      int // readers moved since movesSince
 	movesSince raft.Instant
@@ -57,11 +61,16 @@ type reader struct {
 	lastRefresh raft.Instant // when a Fetch was last answered with the action Refresh; 0 for never
 	nextCheck   raft.Instant
 	hold        time.Duration
+	readsOn     bool        // it is a Table that reads here while it connects to another member
+	standby     raft.NodeID // where the Table had a standby connection at its last Fetch, or None
 }
 
 // New returns the Balancer of a member that can serve capacity readers.
 func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
-	return &Balancer{self: self, mode: mode, capacity: capacity, conns: map[any]*reader{}, pool: pool{leader: raft.None}}
+	return &Balancer{
+		MovesPerSecond: movesPerSecond, self: self, mode: mode, capacity: capacity,
+		conns: map[any]*reader{}, pool: pool{leader: raft.None},
+	}
 }
 
 // Fetch describes a consumer's Fetch.
@@ -79,7 +88,7 @@ type Fetch struct {
 	// may be large.
 	Unplaced, LargeLoad bool
 	// Stays is set while a Table connects to the target of its last redirect, or after that has failed. It is then moved only
-	// if it must leave.
+	// if this member is full or lags.
 	Stays bool
 	// Standby is the member to which a Table has a standby connection, if HasStandby is set.
 	Standby    raft.NodeID
@@ -132,6 +141,11 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r.hold, r.nextCheck = 0, now
 	}
 	r.lastFetch, r.offset = now, f.Offset
+	r.readsOn = f.OfTable && (f.Stays || !f.Awaited) // a Table that loads leaves at its first redirect
+	r.standby = raft.None
+	if f.HasStandby {
+		r.standby = f.Standby
+	}
 	if f.Movable {
 		d.To = b.target(now, r, f)
 	}
@@ -183,8 +197,11 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	if (now < r.nextCheck && (r.hold > 0 || !mustLeave)) || (f.Stays && !mustLeave) {
 		return raft.None
 	}
-	if mustLeave && b.standbyHasRoom(now, f) {
-		return f.Standby
+	if mustLeave && b.standbyHasRoom(now, r) {
+		return r.standby
+	}
+	if b.draining && f.Stays && !b.isFull(r) {
+		return raft.None
 	}
 	leads, arrived := b.self == b.pool.leader, !r.served && !r.refreshed
 	r.nextCheck = now.Add(checkEvery)
@@ -223,9 +240,9 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 
 // standbyHasRoom reports whether a Table can go to the member that it is connected to already. That member moves it on, at its
 // own pace, if there is a better one.
-func (b *Balancer) standbyHasRoom(now raft.Instant, f Fetch) bool {
-	i := b.pool.index(f.Standby)
-	return f.HasStandby && f.Standby != b.self && i >= 0 && b.pool.members[i].readers(now) < b.pool.members[i].Capacity
+func (b *Balancer) standbyHasRoom(now raft.Instant, r *reader) bool {
+	i := b.pool.index(r.standby)
+	return r.standby != b.self && i >= 0 && b.pool.members[i].readers(now) < b.pool.members[i].Capacity
 }
 
 // usesAllVoters reports whether the leader and the other voters suit a reader equally. Only a Table stays at its
@@ -249,7 +266,7 @@ func (b *Balancer) mayMove(now raft.Instant) bool {
 		b.moves, b.movesSince = 0, now
 	}
 	b.moves++
-	return b.moves <= movesPerSecond
+	return b.moves <= b.MovesPerSecond
 }
 
 // choice is the least loaded of the other members that have the best rank for a reader.

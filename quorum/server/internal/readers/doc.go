@@ -10,7 +10,7 @@
 //   - A member with more than its share moves readers to one with less, which fills new observers. Without observers,
 //     it spreads Tables over all voters, after their first load.
 //   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away: a Table to the
-//     member of its standby connection.
+//     member of its standby connection. A stopping member serves a Table that has none while it connects (see drain.go).
 //   - Apart from that, a follower keeps the readers that an election has left there, unless the mode or their rack names the leader.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
 //   - A client that may stall on a redirect stays at the leader, unless it is full or outside the client's rack (see refresh.go).
