@@ -74,6 +74,7 @@ func (r *reader) topologyWith(ctx context.Context, node int32) topology {
 
 func (r *reader) startMove(address string, pause time.Duration) {
 	r.cancelMove()
+	r.requester.session.cancelQueuedStandby(address)
 	r.move = &move{waiter: r.requester.session.request(address, forMove), pauseUntil: time.Now().Add(pause)}
 }
 

@@ -22,47 +22,50 @@ import (
 const (
 	standbyAfter = 6 * time.Second // from the first load on; a command such as get has exited by then
 	// The time between two reviews grows with the time since the last change.
-	reviewSoonest = 3 * time.Second
-	reviewLatest  = time.Minute
-	standbyPause  = 10 * time.Minute // after a member had no room, or could not be used
+	reviewSoonest     = 3 * time.Second
+	reviewLatest      = time.Minute
+	standbyBackoffMax = 24 * time.Second // between two attempts at a busy member
+	standbyPause      = 10 * time.Minute // after a member had no room, or could not be used
 )
 
 // restartTime is how long a standby waits for its member before it goes to another one.
 const restartTime = time.Minute
 
-// maxStandbyCloses is how many connections in a row a member may accept and not serve before it counts as overloaded. A member that
-// is stopping or starting does that too, but only briefly.
-const maxStandbyCloses = 3
-
 // standbyFailures describes the failed attempts at a member since it last admitted a standby, or was down.
 type standbyFailures struct {
-	since      time.Time // of the first
-	closes     int
+	since      time.Time     // of the first
+	backoff    time.Duration // doubles with each connection that the member accepts and does not serve
 	avoidUntil time.Time
 }
 
-// add counts a failure, and reports whether there are too many for a restart to explain.
+// add counts a failure, and reports whether they have lasted too long for a restart to explain.
 func (f *standbyFailures) add(accepted bool) bool {
 	if f.since.IsZero() {
 		f.since = time.Now()
 	}
 	if accepted {
-		f.closes++
+		f.backoff = min(2*max(f.backoff, reviewSoonest), standbyBackoffMax)
 	}
-	return f.closes >= maxStandbyCloses || time.Since(f.since) > restartTime
+	return time.Since(f.since) > restartTime
 }
 
 // standby is the state of a session's standby connection. The session's mutex guards it.
 type standby struct {
-	address string    // the member that has the standby, or is expected to get it
-	idle    *idleConn // the standby, unless a caller has taken it since the last fetch; nil: there is none
-	busy    bool      // a goroutine is setting one up
+	address string        // the member that has the standby, or is expected to get it
+	idle    *idleConn     // the standby, unless a caller has taken it since the last fetch; nil: there is none
+	setup   *standbySetup // nil unless a goroutine is setting one up
 	// unreachable is set if the last attempt, at address, got neither a TCP connection nor a refusal, as when a DNS cache is outdated.
 	unreachable bool
 
 	changed     time.Time // when the standby was last lost or used
 	due         time.Time // of the next review; zero before the first load
 	pausedUntil time.Time
+}
+
+// standbySetup is a standby connection on its way.
+type standbySetup struct {
+	opening
+	member *member
 }
 
 var (
@@ -82,6 +85,9 @@ func (s *session) readsAt(r *reader, k *conn, loading bool) {
 		b.noteChange()
 	}
 	s.readers[r] = k.address
+	if failures := &s.member(k.address).standbyFailures; !failures.since.IsZero() && b.address != k.address {
+		*failures = standbyFailures{} // the attempts there have ended, so a later one gets a whole minute
+	}
 	if b.idle != nil && !slices.Contains(s.member(b.idle.address).idle, b.idle) {
 		b.idle = nil
 		b.noteChange()
@@ -183,11 +189,10 @@ func (s *session) reviewStandby(k *conn, extra time.Duration) error {
 	b.unreachable = b.unreachable && s.known.lists(b.address)
 	address := s.placeForStandby()
 	m := s.member(address)
-	if address == "" || b.busy || (address == b.address && b.idle != nil) || len(m.openings) > 0 {
+	if address == "" || b.setup != nil || (address == b.address && b.idle != nil) || len(m.openings) > 0 {
 		return nil
 	}
-	b.busy = true
-	go s.setUpStandby(m, m.takeIdle())
+	s.startStandby(m, m.takeIdle())
 	return nil
 }
 
@@ -196,7 +201,7 @@ func (s *session) takeReview() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, now := &s.standby, time.Now()
-	if b.due.IsZero() || b.busy || now.Before(b.due) || now.Before(b.pausedUntil) {
+	if b.due.IsZero() || b.setup != nil || now.Before(b.due) || now.Before(b.pausedUntil) {
 		return false
 	}
 	b.due = now.Add(jitter(min(max(now.Sub(b.changed)/16, reviewSoonest), reviewLatest)))
@@ -291,7 +296,7 @@ func (s *session) keepAsStandby(old *conn, r *reader, next string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.standby
-	if b.due.IsZero() || b.busy || time.Now().Before(b.pausedUntil) {
+	if b.due.IsZero() || b.setup != nil || time.Now().Before(b.pausedUntil) {
 		return false
 	}
 	s.readers[r] = next
@@ -303,25 +308,44 @@ func (s *session) keepAsStandby(old *conn, r *reader, next string) bool {
 	if _, best := s.bestForStandby(); rank == unsuitable || rank > best || (b.idle != nil && s.standbyRank(b.address) <= rank) {
 		return false
 	}
-	b.busy = true
-	go s.setUpStandby(s.member(old.address), old)
+	s.startStandby(s.member(old.address), old)
 	return true
 }
 
-// setUpStandby asks a member to keep a connection as the standby. If k is nil, it opens one.
-func (s *session) setUpStandby(m *member, k *conn) {
+// startStandby asks a member to keep a connection as the standby. If k is nil, it opens one. The
+// caller holds mu.
+func (s *session) startStandby(m *member, k *conn) {
+	ctx, cancel := context.WithCancel(s.life)
+	setup := &standbySetup{member: m, opening: opening{cancel: cancel, standby: true, answered: k != nil}}
+	s.standby.setup = setup
+	go func() {
+		defer cancel()
+		s.setUpStandby(ctx, m, &setup.opening, k)
+	}()
+}
+
+// cancelQueuedStandby gives up a standby that still waits at the member to which a Table moves. The
+// Table's own connection overtakes it, so its handshake would be wasted.
+func (s *session) cancelQueuedStandby(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if setup := s.standby.setup; setup != nil && setup.member.address == address && setup.accepted && !setup.answered {
+		setup.cancel()
+	}
+}
+
+func (s *session) setUpStandby(ctx context.Context, m *member, o *opening, k *conn) {
 	var err error
-	o := &opening{standby: true}
 	if k == nil {
-		k, err = s.connect(s.life, m, o, s.client.timeout())
+		k, err = s.connect(ctx, m, o, s.client.timeout())
 	}
 	if err == nil {
-		err = s.askToStandBy(s.life, k)
+		err = s.askToStandBy(ctx, k)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.standby
-	b.busy = false
+	b.setup = nil
 	b.unreachable = false
 	switch {
 	case err == nil:
@@ -337,6 +361,7 @@ func (s *session) setUpStandby(m *member, k *conn) {
 			b.due = time.Now().Add(jitter(reviewLatest))
 		}
 		return
+	case ctx.Err() != nil: // the member has not failed
 	case errors.Is(err, errNoRoom):
 		b.pausedUntil = time.Now().Add(jitter(standbyPause))
 	case errors.Is(err, errNoStandbys), permanent(err), m.standbyFailures.add(o.accepted):
@@ -344,6 +369,9 @@ func (s *session) setUpStandby(m *member, k *conn) {
 	case b.idle == nil:
 		b.address = m.address // it is probably restarting
 		b.unreachable = k == nil && !o.accepted && !errors.Is(err, syscall.ECONNREFUSED)
+	}
+	if backoff := m.standbyFailures.backoff; o.accepted && backoff > 0 {
+		b.due = time.Now().Add(jitter(backoff)) // a large fleet overflows the member's queue after each restart
 	}
 	if k != nil {
 		k.monitored.discard()

@@ -300,16 +300,17 @@ func TestStandbyWaitsForItsMemberToRestart(t *testing.T) {
 	}
 }
 
-func TestStandbyTellsARestartFromAnOverload(t *testing.T) {
+func TestStandbyWaitsAMinuteForABusyMember(t *testing.T) {
 	for name, c := range map[string]struct {
 		down             time.Duration
 		refusals, closes int32
-		avoids           bool
+		within           time.Duration // 0: the client avoids the member for minutes
 	}{
-		"a refusal after a long restart": {down: 70 * time.Second, refusals: 1},
-		"a close after a long restart":   {down: 70 * time.Second, closes: 1},
-		"a slow start":                   {down: 10 * time.Second, refusals: 3, closes: 2},
-		"an overload":                    {down: 10 * time.Second, closes: 3, avoids: true},
+		"a refusal after a long restart": {down: 70 * time.Second, refusals: 1, within: 25 * time.Second},
+		"a close after a long restart":   {down: 70 * time.Second, closes: 1, within: 25 * time.Second},
+		"a slow start":                   {down: 10 * time.Second, refusals: 3, closes: 2, within: 40 * time.Second},
+		"a full queue":                   {down: 10 * time.Second, closes: 3, within: 55 * time.Second},
+		"a lasting overload":             {down: 10 * time.Second, closes: 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := memquorum.Options{Voters: 1, Observers: 1, Properties: []string{"client.read.replicas=leader"}}
@@ -321,13 +322,14 @@ func TestStandbyTellsARestartFromAnOverload(t *testing.T) {
 				s.refusals.Store(c.refusals)
 				s.closes.Store(c.closes)
 				member.Start()
-				time.Sleep(25 * time.Second)
-				if c.avoids {
-					time.Sleep(4 * time.Minute)
-					if dials, to := s.take(); dials != int(c.closes) {
-						t.Fatalf("there were the dials %v, want %d", to, c.closes)
+				time.Sleep(c.within)
+				if c.within == 0 {
+					time.Sleep(5 * time.Minute)
+					if dials, to := s.take(); dials < 5 || dials > 8 {
+						t.Fatalf("there were the dials %v, want the 5 to 8 of a minute with a backoff", to)
 					}
-					time.Sleep(7 * time.Minute)
+					s.closes.Store(0)
+					time.Sleep(8 * time.Minute)
 				}
 				s.standby(t)
 			})
@@ -349,8 +351,13 @@ func TestStandbyMovesOnIfItsTableArrivesFirst(t *testing.T) {
 		if s.readsAt() != second {
 			t.Fatalf("the table reads at %s, want %s", s.readsAt().Host, second.Host)
 		}
+		isFollower := func(m *memquorum.Member) bool { return !isObserver(m) && m != q.Leader() }
 		time.Sleep(15 * time.Second)
-		if !slices.ContainsFunc(s.others(), func(m *memquorum.Member) bool { return !isObserver(m) && m != q.Leader() }) {
+		if slices.ContainsFunc(s.others(), isFollower) {
+			t.Error("the standby has not waited for the first observer to restart")
+		}
+		time.Sleep(35 * time.Second)
+		if !slices.ContainsFunc(s.others(), isFollower) {
 			t.Error("no follower has a standby")
 		}
 	})
