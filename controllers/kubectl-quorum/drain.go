@@ -10,13 +10,21 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
+// openingGrace is how long a running operator may take to open a PDB and to report that.
+const openingGrace = 5 * time.Second
+
 // showDrainWaits says until when the PDBs are closed.
 func showDrainWaits(w io.Writer, s *v1alpha1.DrainStatus, now time.Time) {
 	if s == nil {
 		return
 	}
 	show := func(role string, until *metav1.Time) {
-		if until != nil && until.After(now) {
+		switch {
+		case until == nil:
+		case now.Sub(until.Time) > openingGrace:
+			fmt.Fprintf(w, "The %ss' PDB is overdue: it should have opened at %s, and blocks drains until it does. "+
+				"Check that the operator is running.\n", role, until.UTC().Format(time.RFC3339))
+		default:
 			fmt.Fprintf(w, "Drains evict no ready %s until %s, because DNS caches may hold the old address of a replaced Pod.\n",
 				role, until.UTC().Format(time.RFC3339))
 		}

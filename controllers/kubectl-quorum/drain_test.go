@@ -10,11 +10,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-func TestStatusShowsOnlyTheDrainWaitsThatLast(t *testing.T) {
-	now := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
-	var out strings.Builder
-	showDrainWaits(&out, &v1alpha1.DrainStatus{VotersWaitUntil: &metav1.Time{Time: now.Add(time.Second)}, ObserversWaitUntil: &metav1.Time{Time: now}}, now)
-	if got := out.String(); !strings.Contains(got, "voter until 2026-11-30T12:00:01Z") || strings.Contains(got, "observer") {
-		t.Errorf("got %q, want only the voters' deadline", got)
+func TestStatusShowsAClosedPDBAlsoAfterItsDeadline(t *testing.T) {
+	deadline := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
+	for after, want := range map[time.Duration]string{
+		-time.Second: "no ready voter until 2026-11-30T12:00:00Z",
+		time.Second:  "no ready voter until 2026-11-30T12:00:00Z",
+		time.Minute:  "voters' PDB is overdue: it should have opened at 2026-11-30T12:00:00Z",
+	} {
+		var out strings.Builder
+		showDrainWaits(&out, &v1alpha1.DrainStatus{VotersWaitUntil: &metav1.Time{Time: deadline}}, deadline.Add(after))
+		if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "observer") {
+			t.Errorf("%s after the deadline: got %q, want only %q", after, got, want)
+		}
 	}
 }
