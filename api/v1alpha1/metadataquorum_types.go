@@ -21,12 +21,12 @@ import (
 // +kubebuilder:printcolumn:name="Updated",type=string,JSONPath=`.status.summary.updated`,description="Up-to-date members / all members"
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Reason of the Ready condition; kubectl describe shows its message"
+// +kubebuilder:printcolumn:name="FaultTolerant",type=string,JSONPath=`.status.conditions[?(@.type=="FaultTolerant")].status`,description="Whether appends continue if any one voter, node or zone fails"
 // +kubebuilder:printcolumn:name="Backup",type=string,JSONPath=`.status.conditions[?(@.type=="BackedUp")].reason`,description="Reason of the BackedUp condition; empty without a backup"
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="HW",type=integer,priority=1,JSONPath=`.status.quorum.highWatermark`,description="High watermark: every offset below it is committed"
 // +kubebuilder:printcolumn:name="Lag",type=integer,priority=1,JSONPath=`.status.quorum.maxLag`,description="Lag of the slowest voter, in offsets"
 // +kubebuilder:printcolumn:name="Image",type=string,priority=1,JSONPath=`.status.image`
-// +kubebuilder:printcolumn:name="FaultTolerant",type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="FaultTolerant")].status`,description="Whether appends continue if any one voter, node or zone fails"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",message="metadata.name must be at most 40 characters of a-z, 0-9 and '-', begin with a letter and not end with '-': Pod names, host names and labels are derived from it"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.clusterID) || (has(self.spec.clusterID) && self.spec.clusterID == oldSelf.spec.clusterID)",message="spec.clusterID is immutable: restore the old value, or create a new MetadataQuorum"
 // +kubebuilder:validation:XValidation:rule="has(oldSelf.spec.clusterID) || !has(self.spec.clusterID) || (has(self.status) && has(self.status.clusterID) && self.status.clusterID == self.spec.clusterID)",message="spec.clusterID of an existing quorum must be its current ID: copy status.clusterID, or remove the field"
