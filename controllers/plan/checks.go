@@ -39,7 +39,7 @@ func (c Check) about(nodeID int32) Subject { return Subject{Check: c, Member: no
 // recheck returns the earlier stall as its check sees it now, or the zero value if the cause is absent.
 func recheck(o Observation, out Outcome) Finding {
 	earlier := out.Earlier
-	if earlier.Reason == "" {
+	if earlier.Reason == "" || o.NamespaceDeleting {
 		return Finding{}
 	}
 	var now Finding

@@ -21,6 +21,8 @@ func (m *model) reconcile(works int) Step {
 	m.checkUpdate(o, s)
 	m.checkLeaderless(s)
 	m.checkAges(o, s)
+	m.checkHandoff(s)
+	m.checkBudgetsMet(o, s)
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)
@@ -35,9 +37,7 @@ func (m *model) reconcile(works int) Step {
 		m.memory.PodRevisions[p.Claim] = p.Revision
 	}
 	m.memory.Bootstrapped = m.memory.Bootstrapped || (o.View != nil && o.View.Committed)
-	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader, the PDB only becomes stricter
-		m.budget = stay
-	}
+	m.drains.informed = o.View != nil && len(o.View.Voters) > 0
 	var results Results
 	for _, a := range s.Actions[:min(works, len(s.Actions))] {
 		switch {
@@ -49,6 +49,9 @@ func (m *model) reconcile(works int) Step {
 				m.memory.Update = m.memory.Update.AfterHandoffRequest()
 				m.update.handoffRequested, m.update.handedBack = true, false
 			}
+			if Disruptive(a) { // a drain can strike between the operator's reads and its writes
+				m.maybeDrain()
+			}
 			m.noteRestart(s, a)
 			m.apply(a)
 			results.Record(a, Succeeded)
@@ -58,6 +61,7 @@ func (m *model) reconcile(works int) Step {
 	var status v1alpha1.RolloutStatus
 	m.memory.Update.Write(&status)
 	m.memory.Update = ReadUpdate(&status)
+	m.maybeDrain()
 	m.tick()
 	return s
 }

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -17,16 +16,7 @@ import (
 // of its lineage, unless the user has chosen an older one.
 
 func TestDisasterHistories(t *testing.T) {
-	failed := 0
-	for i := range *histories {
-		if failure := playDisasters(*firstHistory+i, Next); failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			failed++
-		}
-		if failed == 5 {
-			return
-		}
-	}
+	playAll(t, *histories, func(seed uint64) string { return playDisasters(seed, Next) })
 }
 
 // Each planted bug hides a fact from the planner.
@@ -85,23 +75,18 @@ type site struct {
 }
 
 func playDisasters(seed uint64, plan func(Observation) Step) (failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+	defer recoverFailure(&failure)
 	s := &site{random: rand.New(rand.NewPCG(seed, 2)), next: plan}
-	s.model = newModel(3, 0, func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
+	s.model = newModel(3, 0, abort)
 	s.want.Restore = &Restore{Hash: latestPoint}
+	s.startDrains(environmentOf(seed).drains)
 	s.applyAgain()
 	for range 20 + s.random.IntN(200) {
 		s.step(s.fault())
 	}
 
 	// Without faults, a hibernation leaves all records in the backup, and they come back from there.
+	s.stopDrains()
 	s.storeDown, s.cutOff = false, false
 	s.want.Hibernated = false
 	s.want.Restore = &Restore{Hash: latestPoint}
@@ -167,6 +152,7 @@ func (s *site) applyAgain() {
 		newest: s.newest, least: s.newest, storeDown: s.storeDown,
 	}
 	s.now, s.want = old.now, old.want
+	s.drains = old.drains
 	s.want.UID += "+"
 	s.plan, s.intercept = s.planWithBackup, s.execute
 	if r := s.want.Restore; r.Specific && !r.expired(s.now) {

@@ -58,6 +58,7 @@
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
 // open. A closed gate's message becomes the condition's message. The exceptions are handBack, which needs only a
 // confirmed leader, and the two rules that restart voters while nothing can be committed.
+// Every handoff waits for a successor that clients can reach.
 //
 // # Findings
 //
@@ -76,7 +77,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, members.go, ages.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, waves.go, gates.go, handoff.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
+// rollout.go, waves.go, gates.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

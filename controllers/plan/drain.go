@@ -10,7 +10,7 @@ import (
 )
 
 // This file paces drains. A replaced Pod has a new IP address, and clients cannot reach it while a DNS cache holds the old one.
-// Its pool's PDB is closed meanwhile: it allows no eviction of a ready Pod. See ADR 55.
+// Its pool's PDB is closed meanwhile: it allows no eviction of a ready Pod, or of a running voter. See ADR 55.
 
 const (
 	// addressWait is how long a Pod without an address keeps the PDB closed. If it gets one later, the PDB closes again.
@@ -25,6 +25,8 @@ type PoolBudget struct {
 	Pool string
 	Name string
 	UID  types.UID
+	// MinAvailable is its ordinary minAvailable, also while it is closed.
+	MinAvailable int
 	// ClosedUntil is the deadline that is stored on a closed PDB. It is zero if the PDB has its ordinary minAvailable.
 	ClosedUntil time.Time
 }

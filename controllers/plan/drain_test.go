@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -121,12 +122,13 @@ func TestAnUpdateHandsOffToAVoterThatClientsCanReach(t *testing.T) {
 		changes []change
 		want    []int32
 	}{
-		"none yet": {[]change{moved(29, 2), moved(11, 0)}, nil},
-		"one":      {[]change{moved(31, 2), moved(11, 0)}, []int32{2}},
-		"both":     {[]change{moved(31, 0, 2)}, []int32{0, 2}},
-		"a revert": {[]change{moved(11, 0, 2), stable(newRevision)}, []int32{0, 2}},
+		"none yet":        {[]change{moved(29, 2), moved(11, 0)}, nil},
+		"one":             {[]change{moved(31, 2), moved(11, 0)}, []int32{2}},
+		"both":            {[]change{moved(31, 0, 2)}, []int32{0, 2}},
+		"a revert":        {[]change{moved(11, 0, 2), stable(newRevision)}, nil},
+		"a revert, later": {[]change{moved(31, 2), moved(11, 0), stable(newRevision)}, []int32{2}},
 		"a revert whose hand-back has failed": {
-			[]change{moved(11, 0, 2), stable(newRevision), func(o *Observation) { o.Memory.Update.Phase = HandBackRequested }}, []int32{0, 2},
+			[]change{moved(11, 0, 2), stable(newRevision), func(o *Observation) { o.Memory.Update.Phase = HandBackRequested }}, nil,
 		},
 	} {
 		s := Next(quiet(append([]change{upgrade(0, 2), dnsCached}, c.changes...)...))
@@ -134,5 +136,50 @@ func TestAnUpdateHandsOffToAVoterThatClientsCanReach(t *testing.T) {
 		if !slices.Equal(h.Candidates, c.want) || (c.want == nil) != (s.Reason == v1alpha1.ReasonSettling) {
 			t.Errorf("%s: the candidates are %v, want %v; %s: %s", name, h.Candidates, c.want, s.Reason, s.Message)
 		}
+	}
+}
+
+func TestALateRevertNamesItsWaitAndTheRevertedVoter(t *testing.T) {
+	s := Next(quiet(upgrade(2, 1000), dnsCached, stable(newRevision), moved(11, 2), votersClosedFor(20)))
+	if len(s.Actions) > 0 {
+		t.Errorf("the revert goes on with %+v, want it to wait", s.Actions)
+	}
+	for _, want := range []string{"hands off at 2026-11-30T12:00:20Z", "kubectl quorum handoff --to 2 "} {
+		if !strings.Contains(s.Message, want) {
+			t.Errorf("the message lacks %q: %s", want, s.Message)
+		}
+	}
+}
+
+func TestAnUnreadyVoterIsDeletedOnlyIfThePDBProtectsIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		unready []int32
+		want    Action
+	}{
+		"the others are ready": {unready: []int32{0}, want: EvictPod{Pod: "orders-0", UID: "u-0"}},
+		"another is unready":   {unready: []int32{0, 2}, want: DeletePod{Pod: "orders-0", UID: "u-0"}},
+		"all are unready":      {unready: []int32{0, 1, 2}, want: DeletePod{Pod: "orders-0", UID: "u-0"}},
+	} {
+		if got := disruption(Next(quiet(upgrade(1000), unready(c.unready...)))); got != c.want {
+			t.Errorf("%s: got %#v, want %#v", name, got, c.want)
+		}
+	}
+}
+
+func TestAFailedUpdateOfThePDBHoldsVotersOnlyAfterAHibernation(t *testing.T) {
+	for minAvailable, want := range map[int]bool{0: false, 2: true} {
+		o := quiet(noPod(0, 1, 2, 1000, 1001), noView)
+		o.Budgets = []PoolBudget{{Pool: v1alpha1.PoolVoters, Name: "orders-voters", MinAvailable: minAvailable}}
+		var results Results
+		results.Record(ApplyShared{Kind: KindBudget, Name: "orders-voters"}, Failed)
+		if got := results.Admit(o, CreateMemberPod{NodeID: 0}); got != want {
+			t.Errorf("with minAvailable %d, the voter starts: %t, want %t", minAvailable, got, want)
+		}
+	}
+}
+
+func TestAMissingObserverDoesNotKeepTheIdentityRecordFromReturning(t *testing.T) {
+	if s := Next(quiet(dnsCached, noIdentity, noPod(1000))); !slices.ContainsFunc(s.Actions, is[CreateIdentity]) {
+		t.Errorf("the actions are %+v, want CreateIdentity", s.Actions)
 	}
 }

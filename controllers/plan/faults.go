@@ -205,13 +205,24 @@ func majorityLost(o Observation) Finding {
 		return Finding{}
 	}
 	next := "the operator waits for your decision"
-	if o.recovering() != nil {
+	switch {
+	case o.NamespaceDeleting:
+		next = namespaceDeleting
+	case o.recovering() != nil:
 		next = "a recovery has been accepted"
 	}
 	return Finding{
 		Reason: v1alpha1.ReasonMajorityLost, Stalled: true,
 		Message: fmt.Sprintf("%d of %d voters have their disks, %d needed: a majority of disks is gone; %s%s", kept, len(vs), need, next, warnings.String()),
 	}
+}
+
+// DisksLost reports whether a quorum that has run lacks the disks to go on by itself.
+func DisksLost(o Observation) bool {
+	if o.Identity == nil {
+		return o.Memory.Bootstrapped && !slices.ContainsFunc(o.Claims, func(c Claim) bool { return !c.Deleting })
+	}
+	return majorityLost(o).Cause() == Present
 }
 
 // diskThere reports whether the disk recorded in the voter set is still usable. The disk of a PVC that

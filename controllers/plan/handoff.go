@@ -12,40 +12,54 @@ import (
 
 // This file chooses the leader's successor, and requests the handoff.
 
-// handOffInUpdate is like handOff, but waits until clients can reach a successor. A revert does not wait, because its
-// leader may be rejecting every write.
-func handOffInUpdate(o Observation, m member, fits func(member) bool) (Step, bool) {
-	heirs := successors(o, m, fits)
-	if len(heirs) == 0 || o.update().reverts() {
-		return handOff(o, m, fits)
-	}
-	reachableAt := func(p Progress) time.Time { return o.reachableAt(o.pod(p.NodeID)) }
-	first := slices.MinFunc(heirs, func(a, b Progress) int { return reachableAt(a).Compare(reachableAt(b)) })
-	if at := reachableAt(first); at.After(o.Now) {
-		return refused(Finding{
-			Reason: v1alpha1.ReasonSettling, Again: at.Sub(o.Now),
-			Message: fmt.Sprintf("DNS caches may hold the old address of member %s for %s (the operator's --dns-cache-ttl); leader %s hands off at %s",
-				o.podName(first.NodeID), o.Want.DNSCacheTTL, o.podName(m.id), clock(at)),
-		})
-	}
-	return handOff(o, m, func(heir member) bool { return fits(heir) && !o.reachableAt(heir.pod).After(o.Now) })
-}
-
-// handOff moves leadership from m to a caught-up voter for which fits returns true.
+// handOff moves leadership from m to a caught-up voter for which fits returns true, once clients
+// can reach one.
 func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
 	if len(heirs) == 0 {
 		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %s cannot hand off yet: no updated voter is caught up and resolvable in DNS", o.podName(m.id))
 	}
+	heirs, cached := gateDNSCache(o, heirs)
+	if cached.Reason != "" {
+		return refused(cached)
+	}
 	memory := Remember(o) // include a failed handoff that the status does not record yet
 	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
 		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %s failed%s; retrying at %s. To retry now, run: %s",
-			o.podName(m.id), handoffReason(o), clock(o.Now.Add(left)), o.handoffCommand())
+			o.podName(m.id), handoffReason(o), clock(o.Now.Add(left)), o.handoffCommandTo(heirs))
 		s.RequeueAfter = left
 		return s, ok
 	}
 	h := handOffTo(o, heirs)
 	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %s is handing off to member %s in epoch %d", o.podName(m.id), o.podName(h.Target), h.Epoch), h)
+}
+
+// gateDNSCache returns the candidates that clients can reach. If a DNS cache may hold the old address
+// of each, it returns the wait for the first instead.
+func gateDNSCache(o Observation, candidates []Progress) ([]Progress, Finding) {
+	reachableAt := func(p Progress) time.Time { return o.reachableAt(o.pod(p.NodeID)) }
+	reachable := slices.DeleteFunc(slices.Clone(candidates), func(p Progress) bool { return reachableAt(p).After(o.Now) })
+	if len(reachable) > 0 || len(candidates) == 0 {
+		return reachable, Finding{}
+	}
+
+	first := slices.MinFunc(candidates, func(a, b Progress) int {
+		return cmp.Or(reachableAt(a).Compare(reachableAt(b)), cmp.Compare(a.NodeID, b.NodeID))
+	})
+	end := reachableAt(first)
+	message := fmt.Sprintf("DNS caches may hold the old address of member %s for %s (the operator's --dns-cache-ttl); "+
+		"leader %s hands off at %s", o.podName(first.NodeID), o.Want.DNSCacheTTL, o.podName(o.View.Leader), clock(end))
+	if o.update().reverts() && !o.onOldRevision(o.pod(first.NodeID)) {
+		message += ". If it rejects writes, run: " + o.handoffCommandTo([]Progress{first})
+	}
+	return nil, Finding{Reason: v1alpha1.ReasonSettling, Message: message, Again: end.Sub(o.Now)}
+}
+
+// handoffCommandTo returns the command for a handoff to one of the candidates. Without --to, the voter
+// that has run longest would win, which may have the wrong revision. The lowest ID keeps the text stable.
+func (o Observation) handoffCommandTo(candidates []Progress) string {
+	target := slices.MinFunc(candidates, func(a, b Progress) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	return shellquote.Command("kubectl quorum handoff --to %s -n %s %s", target.NodeID, o.Want.Namespace, o.Want.Name)
 }
 
 func (o Observation) handoffCommand() string {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -19,49 +18,36 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-var (
-	histories    = flag.Uint64("histories", 100, "how many histories TestHistories plays")
-	exhaustive   = flag.Bool("exhaustive", false, "also run the slow cases of TestKilledAnywhereInARecovery")
-	firstHistory = flag.Uint64("first-history", 0, "the seed of the first one")
-)
-
 // TestConvergence runs new random histories each time, and shrinks one that fails.
 func TestConvergence(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		ages := agesOf(rapid.Uint64().Draw(t, "ages"))
-		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, ages, nil, t.Fatalf)
+		env := environmentOf(rapid.Uint64().Draw(t, "environment"))
+		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, env, nil, t.Fatalf)
 	})
 }
 
 // TestHistories plays the same histories in each run; make histories plays many.
 func TestHistories(t *testing.T) {
-	changes, failed := 0, 0
-	for i := range *histories {
-		if i > 0 && i%5000 == 0 {
-			t.Logf("%d of %d", i, *histories)
-		}
-		n, failure := play(*firstHistory+i, agesOf(*firstHistory+i), Next)
-		if changes += n; failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			if failed++; failed == 10 {
-				return
-			}
-		}
-	}
+	changes := 0
+	playAll(t, *histories, func(seed uint64) string {
+		n, failure := play(seed, environmentOf(seed), Next)
+		changes += n
+		return failure
+	})
 	t.Logf("%d histories with %d changes of the voters", *histories, changes)
 }
 
 // In these histories a member is added in the same step that would restart another.
 func TestHistoriesThatOnceFailed(t *testing.T) {
 	for _, seed := range []uint64{1920, 6068} {
-		if _, failure := play(seed, nil, Next); failure != "" {
+		if _, failure := play(seed, environment{}, Next); failure != "" {
 			t.Errorf("history %d: %s", seed, failure)
 		}
 	}
 }
 
 func TestHistoryInWhichALeaderlessVoterHasNoPVC(t *testing.T) {
-	if _, failure := play(2699, agesOf(2699), Next); failure != "" {
+	if _, failure := play(2699, environment{ages: agesOf(2699)}, Next); failure != "" {
 		t.Error(failure)
 	}
 }
@@ -105,8 +91,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			for i := range uint64(5000) {
 				seed := (first[bug.name] + i) % 5000
-				if _, failure := play(seed, nil, bug.plan); strings.Contains(failure, bug.failure) {
-					if _, without := play(seed, nil, Next); without != "" {
+				if _, failure := play(seed, environment{}, bug.plan); strings.Contains(failure, bug.failure) {
+					if _, without := play(seed, environment{}, Next); without != "" {
 						t.Fatalf("history %d fails without the bug, too: %s", seed, without)
 					}
 					t.Logf("found by history %d", seed)
@@ -119,17 +105,10 @@ func TestPlantedBugsAreFound(t *testing.T) {
 }
 
 // play runs the history of a seed, and returns how often the voters changed or why it failed.
-func play(seed uint64, ages *rand.Rand, plan func(Observation) Step) (changes int, failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+func play(seed uint64, env environment, plan func(Observation) Step) (changes int, failure string) {
+	defer recoverFailure(&failure)
 	random := rand.New(rand.NewPCG(seed, 0))
-	m := history(func(from, to int) int { return from + random.IntN(to-from+1) }, ages, plan, func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
+	m := history(func(from, to int) int { return from + random.IntN(to-from+1) }, env, plan, abort)
 	return m.changes, ""
 }
 
@@ -145,13 +124,13 @@ func (m *model) twice(o Observation) Step {
 // history injects random faults into a quorum that the planner manages. The model's invariants must
 // hold after every action, and once the faults stop, the quorum must match the spec. With ages, the faults
 // begin in an old quorum, and otherwise before it is created.
-func history(draw func(from, to int) int, ages *rand.Rand, plan func(Observation) Step, fail func(string, ...any)) *model {
+func history(draw func(from, to int) int, env environment, plan func(Observation) Step, fail func(string, ...any)) *model {
 	voters := int32(1 + 2*draw(0, 2))
 	m := newModel(voters, int32(draw(0, 3)), fail)
 	if plan != nil {
 		m.plan = plan
 	}
-	if ages != nil {
+	if ages := env.ages; ages != nil {
 		m.settle(300)
 		m.growOld(ages)
 		if ages.IntN(4) == 0 { // a fault that has the quiet quorum to itself
@@ -161,6 +140,7 @@ func history(draw func(from, to int) int, ages *rand.Rand, plan func(Observation
 			}
 		}
 	}
+	m.startDrains(env.drains)
 	m.want.DeleteWhenScaled = draw(0, 1) == 1
 	// With all kinds of fault enabled, the voter set rarely changes. So two of three histories use only
 	// some kinds, and all of them scale the voters.
@@ -269,6 +249,7 @@ func history(draw func(from, to int) int, ages *rand.Rand, plan func(Observation
 		m.reconcile(works)
 	}
 	// Stop the faults, and apply a valid spec.
+	m.stopDrains()
 	m.cut, m.silent, m.want.Hibernated = map[int32]time.Time{}, false, false
 	specs++
 	m.revision = fmt.Sprintf("r%d", specs)

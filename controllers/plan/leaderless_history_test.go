@@ -17,15 +17,12 @@ import (
 // invariants of restarts without a leader, which hold in all kinds of history.
 
 func TestLeaderlessHistories(t *testing.T) {
-	failed, restarts := 0, 0
-	count := (*histories + 3) / 4
-	for i := uint64(0); i < count && failed < 5; i++ {
-		n, failure := playLeaderless(*firstHistory+i, Next)
-		if restarts += n; failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			failed++
-		}
-	}
+	count, restarts := longHistories(), 0
+	playAll(t, count, func(seed uint64) string {
+		n, failure := playLeaderless(seed, environmentOf(seed), Next)
+		restarts += n
+		return failure
+	})
 	t.Logf("%d histories with %d restarts without a leader", count, restarts)
 }
 
@@ -34,7 +31,7 @@ func TestLeaderlessHistoriesThatOnceFailed(t *testing.T) {
 		769, 1143, 1302, // a broken observer is being replaced when the first voter is due
 		5730, // the canary has yet to join the voter set, and a voter is cut off
 	} {
-		if _, failure := playLeaderless(seed, Next); failure != "" {
+		if _, failure := playLeaderless(seed, environment{ages: agesOf(seed)}, Next); failure != "" {
 			t.Errorf("history %d: %s", seed, failure)
 		}
 	}
@@ -61,7 +58,7 @@ func TestPlantedBugsWithoutALeaderAreFound(t *testing.T) {
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for seed := range uint64(300) {
-				if _, failure := playLeaderless(seed, bug.plan); strings.Contains(failure, bug.failure) {
+				if _, failure := playLeaderless(seed, environment{ages: agesOf(seed)}, bug.plan); strings.Contains(failure, bug.failure) {
 					t.Logf("found by history %d", seed)
 					return
 				}
@@ -80,20 +77,10 @@ type separation struct {
 }
 
 // playLeaderless runs the history of a seed, and returns how many voters were restarted without a leader, or why it failed.
-func playLeaderless(seed uint64, plan func(Observation) Step) (restarts int, failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+func playLeaderless(seed uint64, env environment, plan func(Observation) Step) (restarts int, failure string) {
+	defer recoverFailure(&failure)
 	random := rand.New(rand.NewPCG(seed, 4))
-	m := newModel(int32(3+2*random.IntN(3)), int32(random.IntN(3)), func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
-	m.plan = Next
-	m.settle(300)
-	m.growOld(agesOf(seed))
+	m := env.runningQuorum(3+2*random.IntN(3), random.IntN(3))
 	m.plan = plan
 	m.want.FetchTimeout = time.Duration(2+3*random.IntN(2)) * time.Second
 	h := &separation{model: m, random: random, specs: 1, admitted: map[string]bool{}}
@@ -152,6 +139,7 @@ func (h *separation) injectFault() {
 
 // finish corrects the spec. That alone must repair the quorum, although the policy stays.
 func (h *separation) finish() {
+	h.stopDrains()
 	h.silent = false
 	for _, c := range h.claims {
 		c.PinnedTo = PinnedNode{}

@@ -140,7 +140,7 @@ func observerSlots(o Observation) []*Claim {
 // An initial voter must also wait until its PVC is recorded as formatted, or it would generate a directory ID other
 // than the planned one.
 func (m member) mayRun(o Observation) bool {
-	if !o.Identity.Sealed {
+	if o.Identity == nil || !o.Identity.Sealed {
 		return false
 	}
 	if m.initial == nil || m.claim.Name != m.initial.Claim {

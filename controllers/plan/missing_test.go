@@ -36,10 +36,10 @@ func TestAnyPodOrPVCMayBeMissing(t *testing.T) {
 	}
 	for i := range (*histories + 19) / 20 {
 		seed := *firstHistory + i
-		_, faults := play(seed, agesOf(seed), plan)
-		_, leaderless := playLeaderless(seed, plan)
-		updates := playUpdates(seed, agesOf(seed), plan, map[string]int{})
-		failure := cmp.Or(faults, leaderless, updates, playDisasters(seed, plan), playDrains(seed, plan), playMistakes(seed, plan), playNodes(seed, plan))
+		_, faults := play(seed, environmentOf(seed), plan)
+		_, leaderless := playLeaderless(seed, environmentOf(seed), plan)
+		updates := playUpdates(seed, environmentOf(seed), plan, map[string]int{})
+		failure := cmp.Or(faults, leaderless, updates, playDisasters(seed, plan), playOperations(seed, func(m *model) { m.plan = plan }), playMistakes(seed, plan), playNodes(seed, plan))
 		if failure != "" {
 			t.Errorf("history %d: %s", seed, failure)
 		}

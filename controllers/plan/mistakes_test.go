@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -30,16 +29,7 @@ const (
 // TestMistakeHistories checks that a right spec and the operator's advice are enough after any number of
 // wrong specs, and that the quorum then never starts again once its disks are gone.
 func TestMistakeHistories(t *testing.T) {
-	failed := 0
-	for i := range *histories {
-		if failure := playMistakes(*firstHistory+i, Next); failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			failed++
-		}
-		if failed == 5 {
-			return
-		}
-	}
+	playAll(t, *histories, func(seed uint64) string { return playMistakes(seed, Next) })
 }
 
 // Each planted bug hides a fact from the planner, or drops a precondition.
@@ -114,16 +104,9 @@ func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
 }
 
 func playMistakes(seed uint64, plan func(Observation) Step) (failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+	defer recoverFailure(&failure)
 	random := rand.New(rand.NewPCG(seed, 1))
-	m := newModel(int32(1+2*random.IntN(3)), int32(random.IntN(2)), func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
+	m := newModel(int32(1+2*random.IntN(3)), int32(random.IntN(2)), abort)
 	m.waitsForPods, m.hidesVolumes = random.IntN(2) == 0, random.IntN(4) == 0
 	if random.IntN(2) == 0 {
 		m.addOldVolumes(random)
@@ -140,7 +123,9 @@ func playMistakes(seed uint64, plan func(Observation) Step) (failure string) {
 		return s
 	}
 	m.refuses = func(a Action) bool { return is[ResizeClaim](a) && m.want.Size == tooLarge }
+	m.startDrains(environmentOf(seed).drains)
 	curable := m.makeMistakes(random)
+	m.stopDrains()
 	m.correctSpec(random)
 	corrected = true
 	if curable {

@@ -2,13 +2,12 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
-
-	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // This file applies the planner's actions to the model.
@@ -72,7 +71,9 @@ func (m *model) arrive(a Action) {
 			}
 		}
 	case CreateShared:
-		m.shared[a.Name] = true
+		m.writeShared(a.Name)
+	case ApplyShared:
+		m.writeShared(a.Name)
 	case CloseBudget:
 		m.closed[a.Pool] = a.Until
 	case OpenBudget:
@@ -138,6 +139,7 @@ func (m *model) arrive(a Action) {
 		if m.pods[a.NodeID] != nil {
 			return // AlreadyExists
 		}
+		m.podsCreated[a.NodeID]++
 		m.pods[a.NodeID] = &modelPod{Pod: Pod{
 			Name: PodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, Revision: a.Revision, RestartedAt: a.RestartedAt,
 			Created: m.now, Phase: corev1.PodPending, Grace: time.Minute, Node: "n", Replacement: a.Replacement,
@@ -157,6 +159,7 @@ func (m *model) arrive(a Action) {
 		}
 	case EvictPod:
 		if m.mayEvict(a.NodeID) {
+			m.checkEviction(a.NodeID)
 			m.remove(a.NodeID, a.UID)
 		}
 	case DeletePod:
@@ -227,27 +230,11 @@ func (m *model) held() (end int64) {
 	return end
 }
 
-// mayEvict simulates the Eviction API: it allows an eviction if the PDB of the Pod's pool does, or if
-// the Pod is not ready.
-func (m *model) mayEvict(id int32) bool {
-	stay, ready := m.budget, 0
-	if id >= v1alpha1.FirstObserverID {
-		stay = int(m.want.Observers - m.want.MaxUnavailable)
-	}
-	for other, p := range m.pods {
-		if v1alpha1.Pool(other) == v1alpha1.Pool(id) && p.Ready && !p.Terminating {
-			ready++
-		}
-	}
-	p := m.pods[id]
-	return p == nil || !p.Ready || (ready > stay && m.closed[v1alpha1.Pool(id)].IsZero())
-}
-
 // remove starts to terminate a Pod for the planner. It checks that a majority remains, and that voters
 // restart one at a time.
 func (m *model) remove(id int32, uid types.UID) {
 	p := m.pods[id]
-	if p == nil || p.UID != uid {
+	if p == nil || p.UID != uid || p.Terminating {
 		return
 	}
 	c := m.claims[p.Claim]
@@ -259,9 +246,16 @@ func (m *model) remove(id int32, uid types.UID) {
 			m.fail("member %d is removed for good while its vote is on its way: %+v; the set is of offset %d\n%s", id, add, m.setOffset, m)
 		}
 	}
+	// The operator deletes a voter that does not contribute without asking the PDB, so it cannot know
+	// of an eviction since its reads. The quorum loses nothing by that deletion.
+	if !slices.Contains(m.good(), id) && slices.ContainsFunc(slices.Collect(maps.Values(m.pods)), m.justEvicted) {
+		m.kill(id)
+		return
+	}
 	if m.isVoter(id) && len(m.voters()) > 1 && !c.PinnedTo.Gone && c.Recovery == nil { // a user has accepted a recovery
 		for other, q := range m.pods {
-			if m.isVoter(other) && q.Terminating {
+			raced := m.justEvicted(q) && !q.Ready // no PDB protects a Pod that is down anyway
+			if m.isVoter(other) && q.Terminating && !raced {
 				m.fail("one-at-a-time rule: voter %d is removed while %d is shutting down\n%s", id, other, m)
 			}
 		}

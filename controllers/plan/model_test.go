@@ -9,8 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
-
-	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // model simulates an API server, a kubelet and a quorum, in just enough detail for the planner. One
@@ -29,12 +27,17 @@ type model struct {
 	pods       map[int32]*modelPod
 	formatPods map[int32]*FormatPod
 	shared     map[string]bool
-	budget     int                  // minAvailable of the voters' PDB
-	closed     map[string]time.Time // the deadlines of the closed PDBs, by pool
-	revisions  []string             // stored, the newest last
+	revisions  []string // stored, the newest last
 	memory     Memory
 	handoff    *Handoff
 	handoffs   int // number of accepted handoffs
+
+	budgets         map[string]modelBudget // the live PDBs, by pool
+	closed          map[string]time.Time   // the deadlines of those that are closed
+	renderedBudgets map[string]modelBudget // those that the operator wanted in the last observation
+	renderBudget    func(Observation, PoolBudget) modelBudget
+	drains          drainState
+	podsCreated     map[int32]int // by node ID
 
 	set         []entry // the voter set in the log, nil before there is one
 	setOffset   int64
@@ -128,7 +131,8 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 		fail: fail, now: now, revision: "r1", leader: -1,
 		bad: map[string]bool{}, claims: map[string]*modelClaim{}, pods: map[int32]*modelPod{}, formatPods: map[int32]*FormatPod{},
 		shared: map[string]bool{}, cut: map[int32]time.Time{}, zones: map[string]int{}, diskGone: map[string]bool{},
-		formatsFor: map[types.UID][]InitialVoter{}, closed: map[string]time.Time{},
+		formatsFor: map[types.UID][]InitialVoter{}, closed: map[string]time.Time{}, podsCreated: map[int32]int{},
+		budgets: map[string]modelBudget{}, renderedBudgets: map[string]modelBudget{}, renderBudget: renderBudget,
 	}
 	m.plan = m.twice
 	m.want = build(int(voters), 0).Want
@@ -163,18 +167,6 @@ func (m *model) observe() Observation {
 	for _, id := range slices.Sorted(maps.Keys(m.formatPods)) {
 		o.FormatPods = append(o.FormatPods, *m.formatPods[id])
 	}
-	for _, s := range []Shared{{Kind: KindBudget, Name: "orders-voters"}, {Kind: KindServiceAccount, Name: "orders-member"}} {
-		s.State = SharedAbsent
-		if m.shared[s.Name] {
-			s.State = SharedCurrent
-		}
-		o.Shared = append(o.Shared, s)
-	}
-	if m.want.DNSCacheTTL > 0 {
-		for _, pool := range []string{v1alpha1.PoolObservers, v1alpha1.PoolVoters} {
-			o.Budgets = append(o.Budgets, PoolBudget{Pool: pool, ClosedUntil: m.closed[pool]})
-		}
-	}
 	stored := slices.Contains(m.revisions, m.revision)
 	o.Revision = Revision{Name: m.revision, Stored: stored, Config: stored, Newest: stored && m.revisions[len(m.revisions)-1] == m.revision}
 	for _, r := range m.revisions {
@@ -189,6 +181,13 @@ func (m *model) observe() Observation {
 			o.Survivors = append(o.Survivors, Survivor{p.NodeID, c.dir, m.epoch, c.end})
 		}
 	}
+
+	m.observeBudgets(&o)
+	account := Shared{Kind: KindServiceAccount, Name: "orders-member", State: SharedAbsent}
+	if m.shared[account.Name] {
+		account.State = SharedCurrent
+	}
+	o.Shared = append(o.Shared, account)
 	return o
 }
 

@@ -17,12 +17,13 @@ import (
 // during updates. The user then does what each message says. The quorum must become ready without an unannounced wait.
 
 func TestNodeHistories(t *testing.T) {
-	failed := 0
-	for i := uint64(0); i < (*histories+3)/4 && failed < 5; i++ {
-		if failure := playNodes(*firstHistory+i, Next); failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			failed++
-		}
+	playAll(t, longHistories(), func(seed uint64) string { return playNodes(seed, Next) })
+}
+
+// Drains move the leader so often that the operator waits before it deletes a removed voter's Pod.
+func TestNodeHistoryWithUnstableLeadership(t *testing.T) {
+	if failure := playNodes(357, Next); failure != "" {
+		t.Error(failure)
 	}
 }
 
@@ -75,25 +76,17 @@ type rotation struct {
 }
 
 func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+	defer recoverFailure(&failure)
 	random := rand.New(rand.NewPCG(seed, 3))
-	m := newModel(int32(3+2*random.IntN(2)), int32(random.IntN(2)), func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
-	m.plan = Next
-	m.settle(300)
-	m.growOld(agesOf(seed))
+	env := environmentOf(seed)
+	m := env.runningQuorum(3+2*random.IntN(2), random.IntN(2))
 	m.plan = plan
 	h := rotation{model: m, random: random, deletedAt: map[string]time.Time{}}
 	for round := range 2 + random.IntN(3) {
 		if random.IntN(2) == 0 {
 			m.revision = fmt.Sprint("r", round+2)
 		}
+		m.drains.random = env.drains
 		h.changeNodes()
 		h.followMessages()
 	}
@@ -155,7 +148,10 @@ func (h rotation) followMessages() {
 	const patience = 30 // reconciles without any progress
 	var s Step
 	idle := 0
-	for range 2000 {
+	for i := range 2000 {
+		if i == patience { // or the quorum might never be up to date
+			h.stopDrains()
+		}
 		s = h.reconcile(everything)
 		h.checkGrace(s)
 		if s.Reason == v1alpha1.ReasonUpToDate && len(s.Actions) == 0 {

@@ -35,11 +35,13 @@ type Observation struct {
 	// it has looked, and found that the QuorumRecovery CRD is installed.
 	Request     *Request
 	Recoverable bool
-	Shared      []Shared     // every shared object that should exist, by kind, then name
-	Budgets     []PoolBudget // the PDBs among them that exist, by name
-	External    External
-	Security    Security
-	Backup      Backup
+	// NamespaceDeleting is true if the namespace is being deleted. It is observed only if DisksLost.
+	NamespaceDeleting bool
+	Shared            []Shared     // every shared object that should exist, by kind, then name
+	Budgets           []PoolBudget // the PDBs among them that exist, by name
+	External          External
+	Security          Security
+	Backup            Backup
 	// OwnedSecrets names the CA's and the users' Secrets that would be deleted with the quorum. They are observed only
 	// if storage.whenDeleted is Retain.
 	OwnedSecrets []string

@@ -79,12 +79,16 @@ func (o Observation) rules() []rule {
 	return runningRules
 }
 
+const namespaceDeleting = "the namespace is being deleted"
+
 // Next decides what to do for an observed quorum.
 func Next(o Observation) Step {
 	switch {
 	case o.Want.Deleting:
 		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; " +
 			"storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
+	case o.NamespaceDeleting:
+		return Step{Reason: v1alpha1.ReasonDeleting, Message: namespaceDeleting, ExplainsOutage: true, RequeueAfter: pollPaused}
 	case o.Want.Paused:
 		return paused(o)
 	}

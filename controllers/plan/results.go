@@ -78,6 +78,9 @@ func (e attempt) blocks(o Observation, a Action) bool {
 		return !Optional(o, e.action, e.result) && !freesQuota(o, a)
 	case !createsPod || e.result == Succeeded:
 		return false
+	case restoresBudget(o, e.action):
+		// The PDB of a hibernated quorum would let a drain evict all voters.
+		return true
 	case writesBudget(e.action):
 		// The PDB could not be updated, so do not create the Pod of a joining voter. Once ready, that Pod
 		// would exceed the old minAvailable, and let a drain evict one more voter.

@@ -9,7 +9,7 @@ import (
 )
 
 // This file recognizes a revert: a return to the stable revision, or to the one before it. A revert has no trial, and
-// moves leadership as soon as one voter can take it. See ADR 44.
+// moves leadership as soon as one voter that clients can reach can take it. See ADR 44.
 
 // nextStable returns the last revision that all voters ran under a leader, or "" if that is unknown.
 func (u Update) nextStable(o Observation) string {
@@ -62,24 +62,46 @@ func (o Observation) sameForVoters(a, b string) bool {
 // handBack moves leadership to a voter that runs the revision to which the spec has returned. It skips the gates,
 // because it restarts nothing, and the leader may be rejecting every write.
 func handBack(o Observation) (Step, bool) {
-	u := o.update()
-	if !u.reverts() || !LeaderConfirmed(o) || o.recovering() != nil {
-		return Step{}, false
-	}
-	leader := member{id: o.View.Leader, pod: o.pod(o.View.Leader)}
-	if leader.pod == nil || !o.onOldRevision(leader.pod) {
+	if !revertMustMoveLeader(o) {
 		return Step{}, false
 	}
 	if o.handoffRunning() {
 		return refused(gateOneAtATime(o, nil))
 	}
-	heirs := successors(o, leader, func(m member) bool { return !o.onOldRevision(m.pod) })
-	if len(heirs) == 0 || !u.handBackDue(o) {
+	heirs, _ := gateDNSCache(o, handBackCandidates(o))
+	if len(heirs) == 0 {
 		return Step{}, false
 	}
 	h := handOffTo(o, heirs)
 	message := fmt.Sprintf("the spec was reverted: leader %s is handing back to member %s in epoch %d", o.podName(h.Leader), o.podName(h.Target), h.Epoch)
 	return do(v1alpha1.ReasonHandingOff, message, h)
+}
+
+// awaitHandBack holds the restarts of a revert while handBack waits for DNS caches, so that all
+// voters are up for its election. The rollout calls it, so that the wait delays no repair.
+func awaitHandBack(o Observation) Finding {
+	if !revertMustMoveLeader(o) {
+		return Finding{}
+	}
+	_, cached := gateDNSCache(o, handBackCandidates(o))
+	return cached
+}
+
+// revertMustMoveLeader reports whether the confirmed leader runs a revision that a revert is leaving.
+func revertMustMoveLeader(o Observation) bool {
+	if !o.update().reverts() || !LeaderConfirmed(o) || o.recovering() != nil {
+		return false
+	}
+	leader := o.pod(o.View.Leader)
+	return leader != nil && o.onOldRevision(leader)
+}
+
+// handBackCandidates returns the reverted voters that could take over, or nil if no handoff is due.
+func handBackCandidates(o Observation) []Progress {
+	if !o.update().handBackDue(o) {
+		return nil
+	}
+	return successors(o, member{id: o.View.Leader}, func(m member) bool { return !o.onOldRevision(m.pod) })
 }
 
 // handBackDue reports whether the revert may request a handoff. One that has failed is not repeated, so that a leader

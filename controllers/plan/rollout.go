@@ -65,6 +65,9 @@ func rollout(o Observation) (Step, bool) {
 	if !revisionStored(o) {
 		return wait(v1alpha1.ReasonApplying, "storing revision %s", o.Revision.Name)
 	}
+	if r := awaitHandBack(o); r.Reason != "" {
+		return refused(r)
+	}
 	if s, waits := awaitPinnedNodes(o); waits {
 		return s, true
 	}
@@ -234,37 +237,33 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 		return remove(o, m, v1alpha1.ReasonSingleVoterRestart,
 			fmt.Sprintf("replacing voter %s, the only one: appends wait until it is back", o.podName(m.id)), false)
 	}
-	return handOffInUpdate(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
+	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }
 
 // remove deletes a member's Pod so that it is recreated. If evict is true it uses the Eviction API, so
 // that a concurrent node drain cannot take a second member. That is neither possible nor needed while the PDB allows no eviction.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
 	acts := dryRunNextPod(o, m)
-	drainsBlocked := budgetStaysClosed(o, m) || (!m.observer && budgetAllowsNoEviction(o))
+	drainsBlocked := budgetStaysClosed(o, m) || (!m.observer && budgetAllowsNoEviction(o, m))
 	if evict && !drainsBlocked {
 		return do(reason, message, append(acts, EvictPod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)
 	}
 	return do(reason, message, append(acts, DeletePod{Pod: m.pod.Name, UID: m.pod.UID, NodeID: m.id})...)
 }
 
-// budgetAllowsNoEviction reports whether the PDB protects every voter's Pod, as it does while a
-// voter's PVC is being deleted. An eviction would then never succeed, and deleting is safe because a
-// drain cannot evict a voter either.
-func budgetAllowsNoEviction(o Observation) bool {
-	if slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindBudget && s.State != SharedCurrent }) {
-		return false // the PDB is not up to date yet
+// RestartCause says why a member's Pod is outdated, or returns "" if it is not.
+func RestartCause(o Observation, nodeID int32) string {
+	switch p := o.pod(nodeID); {
+	case p == nil:
+		return ""
+	case o.onOldRevision(p):
+		return fmt.Sprintf("it has revision %s, and the spec has %s", p.Revision, o.Revision.Name)
+	case p.LacksSecret:
+		return "it does not mount its Secret yet"
+	case o.olderThanRestart(p):
+		return "rollout.restartedAt requests a restart"
 	}
-	ready := len(runningLeavers(o))
-	for _, m := range wanted(o) {
-		switch {
-		case m.pod != nil && m.pod.Ready && !m.pod.Terminating:
-			ready++
-		case o.entry(m.id) != nil: // a Pod that is not ready can always be evicted
-			return false
-		}
-	}
-	return ready <= Budget(o)
+	return ""
 }
 
 // refused returns the step that waits for a closed gate.

@@ -93,7 +93,8 @@ func (m *model) nodesReturn() {
 
 // drain tries to evict these Pods, and checks how many evictions are allowed.
 func (m *model) drain(want int, ids ...int32) {
-	m.reconcile(0) // writes the PDB
+	m.reconcile(0)
+	m.writeShared(budgetName(v1alpha1.PoolVoters))
 	granted := 0
 	for _, id := range ids {
 		if m.mayEvict(id) {
@@ -102,7 +103,7 @@ func (m *model) drain(want int, ids ...int32) {
 		}
 	}
 	if granted != want {
-		m.fail("%d evictions of %v are granted, want %d; the budget keeps %d\n%s", granted, ids, want, m.budget, m)
+		m.fail("%d evictions of %v are granted, want %d; the PDBs are %+v\n%s", granted, ids, want, m.budgets, m)
 	}
 }
 

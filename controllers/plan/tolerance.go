@@ -8,48 +8,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Budget returns minAvailable for the voters' PDB: the number of Pods that can be ready, minus one if
-// the quorum can spare a voter. A plain majority would not be safe. Kubernetes counts ready Pods, not
-// votes, and a member that lost its disk is soon ready again without having a vote.
-//
-// A joining voter that fails to start is not counted, because its node may have to be drained first.
-func Budget(o Observation) int {
-	voters, kept := voterSet(o), 0
-	for _, m := range voters {
-		if o.hasDisk(m) {
-			kept++
-		}
-	}
-	pods := len(runningLeavers(o))
-	for _, m := range wanted(o) {
-		joiner := LeaderConfirmed(o) && o.entry(m.id) == nil
-		failsToStart := m.pod != nil && !m.pod.Running && o.unready(m.pod) >= problemGrace
-		if !joiner || !failsToStart {
-			pods++
-		}
-	}
-	// A single voter may be evicted, unless its PVC is being deleted: then the only log would go with the Pod.
-	alone := len(voters) == 1 && !voters[0].claimDeleting()
-	notStarted := o.Identity == nil || !o.Identity.Sealed
-	if alone || kept > majority(o) || notStarted {
-		pods--
-	}
-	return max(pods, 0)
-}
-
-// runningLeavers returns the running Pods of members that were removed from the voter set. The PDB
-// still counts them.
-func runningLeavers(o Observation) []Pod {
-	var left []Pod
-	stay := wanted(o)
-	for _, p := range o.Pods {
-		if p.NodeID < v1alpha1.FirstObserverID && p.keepsRunning() && !slices.ContainsFunc(stay, func(m member) bool { return m.id == p.NodeID }) {
-			left = append(left, p)
-		}
-	}
-	return left
-}
-
 // LeaderConfirmed reports whether a majority confirms the leader, so that its view of the voter set
 // can be trusted.
 func LeaderConfirmed(o Observation) bool { return o.Identity != nil && gateLeader(o).Reason == "" }

@@ -120,6 +120,7 @@ func TestBudget(t *testing.T) {
 		"of three if that one has long found no node":               {quiet(joinerWithoutNode(time.Minute)), 2},
 		"without a leader the voter set is then unknown":            {quiet(joinerWithoutNode(time.Minute), noLeader), 3},
 		"PVCs that are not created yet are not lost":                {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), 2},
+		"none, if only two are about to be left":                    {quiet(want(func(w *Want) { w.Voters = 1 })), 3},
 		"nothing is known yet":                                      {empty(), 0},
 	} {
 		if got := Budget(c.o); got != c.want {

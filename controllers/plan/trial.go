@@ -50,7 +50,7 @@ func beginTrial(o Observation, next member) (Step, bool) {
 	if len(successors(o, leader, updated)) == 0 { // waiting would also hold up the replacement of the leader's PVC
 		return Step{}, false
 	}
-	return handOffInUpdate(o, leader, updated)
+	return handOff(o, leader, updated)
 }
 
 // gateLeaderTrial requires that an updated voter has led for rollout.leaderTrial before the last old voter is

@@ -19,17 +19,8 @@ import (
 // update_invariants_test.go has the invariants that hold in all kinds of history.
 
 func TestUpdateHistories(t *testing.T) {
-	failed, reasons := 0, map[string]int{}
-	count := (*histories + 3) / 4 // each has three updates or more, and takes much longer than a history of another kind
-	for i := range count {
-		if failure := playUpdates(*firstHistory+i, agesOf(*firstHistory+i), Next, reasons); failure != "" {
-			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)
-			failed++
-		}
-		if failed == 5 {
-			return
-		}
-	}
+	count, reasons := longHistories(), map[string]int{}
+	playAll(t, count, func(seed uint64) string { return playUpdates(seed, environmentOf(seed), Next, reasons) })
 	t.Logf("%d histories with %d reconciles in a trial, %d in an interrupted trial, and %d hand-backs", count,
 		reasons[v1alpha1.ReasonLeaderTrial], reasons[v1alpha1.ReasonLeaderTrialInterrupted], reasons[handingBack])
 }
@@ -38,7 +29,7 @@ func TestUpdateHistories(t *testing.T) {
 // pass between two reconciles after an eviction.
 func TestUpdateHistoriesThatOnceFailed(t *testing.T) {
 	for _, seed := range []uint64{1453, 2473, 4061, 4484, 5232, 11011, 21601, 23147} {
-		if failure := playUpdates(seed, nil, Next, map[string]int{}); failure != "" {
+		if failure := playUpdates(seed, environment{}, Next, map[string]int{}); failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", seed, failure)
 		}
 	}
@@ -103,7 +94,7 @@ func TestPlantedBugsInUpdatesAreFound(t *testing.T) {
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for seed := range uint64(1000) {
-				if strings.Contains(playUpdates(seed, nil, bug.plan, map[string]int{}), bug.failure) && playUpdates(seed, nil, Next, map[string]int{}) == "" {
+				if strings.Contains(playUpdates(seed, environment{}, bug.plan, map[string]int{}), bug.failure) && playUpdates(seed, environment{}, Next, map[string]int{}) == "" {
 					t.Logf("found by history %d", seed)
 					return
 				}
@@ -127,26 +118,13 @@ type updates struct {
 }
 
 // playUpdates runs the history of a seed, counts the reasons of its steps, and returns why it failed.
-func playUpdates(seed uint64, ages *rand.Rand, plan func(Observation) Step, reasons map[string]int) (failure string) {
-	defer func() {
-		if failure != "" {
-			_ = recover() // the one below
-		}
-	}()
+func playUpdates(seed uint64, env environment, plan func(Observation) Step, reasons map[string]int) (failure string) {
+	defer recoverFailure(&failure)
 	random := rand.New(rand.NewPCG(seed, 2))
-	m := newModel(int32(3+2*random.IntN(2)), int32(random.IntN(4)), func(format string, args ...any) {
-		failure = fmt.Sprintf(format, args...)
-		panic(failure)
-	})
-	m.plan = Next
-	m.settle(300)
-	m.growOld(ages)
+	m := env.runningQuorum(3+2*random.IntN(2), random.IntN(4))
 	h := &updates{
 		model: m, random: random, planner: plan, specs: 1,
 		movesPods: random.IntN(2) == 0, crashes: map[string]bool{}, cannotCede: map[string]bool{},
-	}
-	if ages != nil {
-		m.want.DNSCacheTTL = time.Duration(ages.IntN(2)) * 20 * time.Second
 	}
 	m.noRoom = map[int32]bool{}
 	m.want.MinReady = time.Duration(random.IntN(3)) * time.Second
@@ -235,19 +213,6 @@ func (h *updates) revertTo(revision string) {
 	}
 }
 
-// evict is a drain of one Pod. A leader hands off to any voter as it shuts down.
-func (m *model) evict(id int32) {
-	p := m.pods[id]
-	if p == nil || p.Terminating || !m.mayEvict(id) {
-		return
-	}
-	p.Evicted = true
-	m.kill(id)
-	if heirs := m.good(); id == m.leader && len(heirs) >= m.majority() {
-		m.lead(heirs[int(m.epoch)%len(heirs)])
-	}
-}
-
 func (h *updates) moveLeader(to int32) {
 	if h.leader >= 0 && to != h.leader && slices.Contains(h.good(), to) {
 		h.lead(to)
@@ -332,6 +297,7 @@ func (h *updates) checkScaleDown(s Step) {
 // finish repairs the quorum with a good revision, and then checks that an update without faults has one
 // election and restarts no member twice. The observers stay down until the end.
 func (h *updates) finish() {
+	h.stopDrains()
 	clear(h.cannotCede)
 	h.updateTo("repaired")
 	epoch := h.epoch

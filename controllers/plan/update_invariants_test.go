@@ -149,7 +149,8 @@ func (m *model) checkRevert(o Observation, s Step, old []int32) {
 		return
 	}
 	id, stops := stopped(disruption(s))
-	restarts := stops && !m.claimOf(id).Parked
+	// While the handoff waits for DNS caches, the operator still replaces Pods that do not run.
+	restarts := stops && !m.claimOf(id).Parked && (m.pods[id].Running || m.want.DNSCacheTTL == 0)
 	wayBack := slices.ContainsFunc(m.voters(), func(e entry) bool { return m.couldLead(e.id) && !slices.Contains(old, e.id) })
 	repeats := m.update.handedBack && o.Memory.LeaderChanges <= maxLeaderChanges
 	if restarts && wayBack && (!m.update.handoffRequested || repeats) {

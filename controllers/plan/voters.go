@@ -172,6 +172,9 @@ func leaversGo(o Observation) (Step, bool) {
 			if o.onLostNode(&p) {
 				return refused(p.stuckTerminating())
 			}
+			if r := gateStableLeader(o); r.Reason != "" && !p.Terminating { // scaleVoters waits for that gate too
+				return refused(r)
+			}
 			if c := o.claim(p.Claim); c != nil && c.Parked && !p.Terminating {
 				return wait(v1alpha1.ReasonScalingVoters, "voter %s has left; its Pod is deleted at %s", o.podName(p.NodeID), clock(c.ParkedAt.Add(leaverGrace)))
 			}
