@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -31,21 +30,23 @@ import (
 // act executes a step's actions in order. It joins their errors, with those of required actions before
 // those of optional ones.
 func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
-	if step.Reason == v1alpha1.ReasonReplacingBroken {
-		s.brokenBecause = step.Message
-	}
+	s.step = step
 	var required, optional []error
 	for _, a := range step.Actions {
 		if !s.results.Admit(s.obs, a) {
 			continue
 		}
 		err := r.attempt(ctx, s, a)
-		if refused, ok := errors.AsType[*refusal](err); ok && !refused.unanswered {
+		refused, isRefused := errors.AsType[*refusal](err)
+		if isRefused && !refused.unanswered {
 			refused.request = plan.Describe(s.mq.Name, a)
 		}
 		result := resultOf(err)
 		s.results.Record(a, result)
+		_, closesBudget := a.(plan.CloseBudget)
 		switch {
+		case closesBudget && isRefused && refused.Stalled:
+			r.warnOfUnpacedDrains(s.mq, refused)
 		case err == nil:
 			log.FromContext(ctx).V(verbosity(a)).Info("Acted", "action", fmt.Sprintf("%T", a), "details", a, "reason", step.Reason)
 		case plan.Optional(s.obs, a, result):
@@ -58,49 +59,19 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.
 }
 
 // attempt executes an action and classifies its error.
-//
-// A disruptive action is cancelled when the members' status becomes stale. A busy API server can tell
-// the client to retry ten seconds later, and by then the action may no longer be safe. An eviction needs
-// a fresh status only to be sent, and enough time to await the answer; see eviction.go.
 func (r *MetadataQuorumReconciler) attempt(ctx context.Context, s *scope, a plan.Action) error {
-	_, evicts := a.(plan.EvictPod)
+	execute := r.execute
 	if plan.Disruptive(a) {
-		left := plan.MaxViewAge - r.now().Sub(s.polledAt())
-		if left <= 0 {
-			return s.staleView(a)
-		}
-		if evicts {
-			//nolint:forbidigo // the deadline of a context is on the real clock
-			if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < evictionTimeout {
-				return &refusal{
-					Reason: v1alpha1.ReasonViewStale, unanswered: true,
-					Message: fmt.Sprintf("the reconcile has too little time left to %s; retrying", plan.Describe(s.mq.Name, a)),
-				}
-			}
-			left = evictionTimeout
-		}
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, left)
-		defer cancel()
+		execute = r.disrupt
 	}
-	err := r.execute(ctx, s, a)
-	switch {
-	case err == nil || isRefusal(err):
+	err := execute(ctx, s, a)
+	if err == nil || isRefusal(err) {
 		return err
-	case plan.Disruptive(a) && !evicts && ctx.Err() != nil:
-		return s.staleView(a)
 	}
 	if refused := refusalOf("the request to "+plan.Describe(s.mq.Name, a), false, err); refused != nil {
 		return refused
 	}
 	return fmt.Errorf("%T: %w", a, err)
-}
-
-func (s *scope) staleView(a plan.Action) error {
-	return &refusal{
-		Reason: v1alpha1.ReasonViewStale, unanswered: true,
-		Message: fmt.Sprintf("member status became stale before the operator could %s; refreshing", plan.Describe(s.mq.Name, a)),
-	}
 }
 
 func verbosity(a plan.Action) int {
@@ -217,17 +188,13 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if err := r.evict(ctx, mq, a); err != nil {
 			return err
 		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was evicted to restart it", a.Pod)
+		r.announceStop(s, a.Pod, a.NodeID, "evicted")
 		return nil
 	case plan.DeletePod:
 		if err := r.delete(ctx, podOf(mq, a.Pod), a.UID); err != nil {
 			return err
 		}
-		reason, action := eventMemberRestarting, actionRoll
-		if plan.ScaledDown(s.obs, a.NodeID) {
-			reason, action = eventMemberRemoved, actionScale
-		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, reason, action, "Pod %s was deleted%s", a.Pod, parenthesis(s.brokenBecause))
+		r.announceStop(s, a.Pod, a.NodeID, "deleted")
 		return nil
 	case plan.AddVoter:
 		return r.changeVoters(ctx, s, a.Leader, status.VotersRequest{
@@ -375,16 +342,6 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 		return refused
 	}
 	return fmt.Errorf("create %s: %w", klog.KObj(obj), err)
-}
-
-// checkPod creates a member's next Pod as a dry run. It ignores a quota rejection, because deleting
-// the current Pod frees that quota.
-func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a plan.CheckPod) error {
-	err := r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.CheckedPod(s.mq, from, a) }, client.DryRunAll)
-	if byQuota(err) {
-		return nil
-	}
-	return err
 }
 
 func isPod(obj client.Object) bool {

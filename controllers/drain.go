@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -20,16 +21,22 @@ import (
 const DefaultDNSCacheTTL = 30 * time.Second
 
 // budgetNeedsRereading reports whether an object from the cache is a PDB on whose state an action may depend. The operator deletes
-// a Pod only while the PDB is really closed, and an update must not open it.
-func budgetNeedsRereading(cached, want resources.Object) bool {
+// a Pod only while the PDB is really closed, and an update must not open it. After a short hibernation, the cache
+// may still have the PDB from before.
+func (s *scope) budgetNeedsRereading(cached, want resources.Object) bool {
 	_, isBudget := cached.(*policyv1.PodDisruptionBudget)
-	return isBudget && !resources.Current(cached, want)
+	mayResume := len(s.obs.Pods) == 0 && s.obs.Memory.Bootstrapped
+	return isBudget && (mayResume || !resources.Current(cached, want))
 }
 
-// observeBudget records a PDB of the quorum. If it is closed, its desired state is closed too, so that an update changes only
-// the stored minAvailable.
+// observeBudget records a PDB of the quorum, and adapts its desired state to it. If it is closed, its
+// desired state is closed too, so that an update changes only the stored minAvailable.
 func (s *scope) observeBudget(live, want *policyv1.PodDisruptionBudget) {
-	b := plan.PoolBudget{Pool: want.Labels[v1alpha1.LabelPool], Name: live.Name, UID: live.UID, ClosedUntil: resources.ClosedUntil(live)}
+	b := plan.PoolBudget{
+		Pool: want.Labels[v1alpha1.LabelPool], Name: live.Name, UID: live.UID,
+		MinAvailable: resources.OrdinaryMinAvailable(live), ClosedUntil: resources.ClosedUntil(live),
+	}
+	resources.SetMinAvailable(want, plan.MinAvailable(s.obs, b))
 	if b.Closed() {
 		resources.CloseBudget(want, b.ClosedUntil)
 	}
@@ -39,6 +46,14 @@ func (s *scope) observeBudget(live, want *policyv1.PodDisruptionBudget) {
 func (r *MetadataQuorumReconciler) closeBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.CloseBudget) error {
 	pdb := budgetOf(mq, a.Name)
 	return r.edit(ctx, pdb, a.UID, func(client.Object) { resources.CloseBudget(pdb, a.Until) })
+}
+
+// warnOfUnpacedDrains reports a policy that rejects a closed PDB. The quorum does not need the closed
+// PDB to match its spec, so that is no failure of the reconcile, and appears in no condition.
+func (r *MetadataQuorumReconciler) warnOfUnpacedDrains(mq *v1alpha1.MetadataQuorum, refused *refusal) {
+	r.event(mq, nil, corev1.EventTypeWarning, eventDrainsNotPaced, actionRoll,
+		"drains do not wait for DNS caches. Allow the PDB a minAvailable of 1000, or run the operator with --dns-cache-ttl=0: %s",
+		refused.Message)
 }
 
 func (r *MetadataQuorumReconciler) openBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.OpenBudget) error {

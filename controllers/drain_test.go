@@ -66,3 +66,16 @@ func TestAContainerRestartIsNoNewAddress(t *testing.T) {
 		}
 	}
 }
+
+// An operator upgrade during an outage must still protect the unready voters.
+func TestWithoutALeaderAPDBKeepsItsNumberAndGetsThePolicy(t *testing.T) {
+	mq, _, want := quorumWithPDBs()
+	live := want.DeepCopy()
+	resources.SetMinAvailable(live, 3)
+	live.Spec.UnhealthyPodEvictionPolicy = new(policyv1.AlwaysAllow)
+
+	(&scope{mq: mq}).observeBudget(live, want)
+	if want.Spec.MinAvailable.IntVal != 3 || *want.Spec.UnhealthyPodEvictionPolicy != policyv1.IfHealthyBudget {
+		t.Errorf("the desired PDB is %v, want minAvailable 3 and IfHealthyBudget", &want.Spec)
+	}
+}

@@ -36,6 +36,7 @@ const (
 	eventVoterReplaced         = "VoterReplaced"
 	eventMemberRestarting      = "MemberRestarting"
 	eventMemberRemoved         = "MemberRemoved"
+	eventDrainsNotPaced        = "DrainsNotPaced"
 	eventCRDOutdated           = "CRDOutdated"
 	eventObjectsTooLarge       = "ObjectsTooLarge"
 	eventDiskCorrupt           = "DiskCorrupt"
@@ -69,6 +70,25 @@ func (r *MetadataQuorumReconciler) event(mq *v1alpha1.MetadataQuorum, related ru
 
 // shortNote cuts and escapes a text that may quote a member or a user.
 func shortNote(note string) string { return printable.Cut(note, maxNoteBytes) }
+
+// announceStop records that the operator has evicted or deleted a member's Pod, and why.
+func (r *MetadataQuorumReconciler) announceStop(s *scope, pod string, nodeID int32, verb string) {
+	if plan.ScaledDown(s.obs, nodeID) {
+		r.event(s.mq, podOf(s.mq, pod), corev1.EventTypeNormal, eventMemberRemoved, actionScale, "Pod %s was %s", pod, verb)
+		return
+	}
+
+	why := ""
+	switch s.step.Reason {
+	case v1alpha1.ReasonReplacingBroken, v1alpha1.ReasonReplacingVoter, v1alpha1.ReasonRecovering:
+		why = parenthesis(s.step.Message)
+	default:
+		if cause := plan.RestartCause(s.obs, nodeID); cause != "" {
+			why = " to restart it" + parenthesis(cause)
+		}
+	}
+	r.event(s.mq, podOf(s.mq, pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was %s%s", pod, verb, why)
+}
 
 // announce records events for the differences between two statuses. It is called after the new status
 // is written, so each change is reported once.

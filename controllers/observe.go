@@ -74,13 +74,18 @@ type scope struct {
 	results plan.Results // the results of the actions executed so far
 	// handoffRequested is true once a handoff request has been sent, whatever its result.
 	handoffRequested bool
-	// brokenBecause says why the step restarts a member without the gates of a rolling update, or is "".
-	brokenBecause string
+	// step is the step that is being executed.
+	step plan.Step
+	// confirmedAt is when a second poll has confirmed the step's disruptive action, or zero.
+	confirmedAt time.Time
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
 // the observation.
 func (s *scope) polledAt() time.Time {
+	if !s.confirmedAt.IsZero() {
+		return s.confirmedAt
+	}
 	if s.obs.View == nil {
 		return s.obs.Now
 	}
@@ -154,6 +159,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeBackupProgress, // needs the leader's response
 		r.observeExternal,       // needs the list of members
 		r.observeRecoveries,     // needs to know whether there is a leader
+		r.observeNamespace,      // needs the voter set
 		r.observeShared,         // needs the voter set, for the PDB
 		r.observeFreeNodes,      // needs the voters' progress
 		r.observeBindings,       // runs last, because a PV can be bound at any time
@@ -582,7 +588,7 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) 
 func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, want resources.Object) (fact plan.Shared, foreign metav1.Object, err error) {
 	live := want.DeepCopyObject().(resources.Object)
 	err = r.Get(ctx, client.ObjectKeyFromObject(want), live)
-	if err == nil && !s.cached && budgetNeedsRereading(live, want) {
+	if err == nil && !s.cached && s.budgetNeedsRereading(live, want) {
 		live = budgetOf(s.mq, want.GetName())
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
 	} else if apierrors.IsNotFound(err) {
@@ -601,8 +607,6 @@ func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, 
 		foreign = live
 	case live.GetDeletionTimestamp() != nil:
 		fact.State = plan.SharedDeleting
-	case !plan.LeaderConfirmed(s.obs) && resources.Looser(want, live):
-		fact.State = plan.SharedCurrent // without a confirmed leader, never relax the PDB
 	case resources.Current(live, want):
 		fact.State = plan.SharedCurrent
 	default:

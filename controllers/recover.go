@@ -32,6 +32,19 @@ func survivorsOf(answers []*status.Member) []plan.Survivor {
 	return all
 }
 
+// observeNamespace finds out whether the disks are gone because the namespace is being deleted, so
+// that the status recommends no recovery. The operator may not read Namespaces, but such a namespace
+// rejects every creation, also as a dry run.
+func (r *MetadataQuorumReconciler) observeNamespace(ctx context.Context, s *scope) error {
+	if plan.DisksLost(s.obs) {
+		ctx, cancel := context.WithTimeout(ctx, plan.MaxViewAge/4) // that rejection precedes any slow webhook
+		defer cancel()
+		err := r.Create(ctx, identityOf(s.mq), client.DryRunAll)
+		s.obs.NamespaceDeleting = apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+	}
+	return nil
+}
+
 // observeRecoveries lists the quorum's QuorumRecoveries. They are not watched, because the operator
 // must also run without that CRD. They are listed only while a quorum that has formed has no leader or a recovery is
 // in progress, and once afterwards.

@@ -139,13 +139,14 @@ var _ = Describe("Observers", func() {
 			var pdb policyv1.PodDisruptionBudget
 			Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: name}, &pdb)).To(Succeed())
 			Expect(pdb.Spec.MaxUnavailable).To(BeNil())
-			Expect(*pdb.Spec.UnhealthyPodEvictionPolicy).To(Equal(policyv1.AlwaysAllow))
 			return pdb.Spec
 		}
 		for _, n := range []int32{1, 2, 0} {
 			scale(ctx, mq, n)
 			Eventually(func() int { return budget("q-observers").MinAvailable.IntValue() }).WithContext(ctx).Should(BeNumerically("==", max(0, n-1)))
 			Expect(budget("q-voters").MinAvailable.IntValue()).To(Equal(2))
+			Expect(*budget("q-observers").UnhealthyPodEvictionPolicy).To(Equal(policyv1.AlwaysAllow))
+			Expect(*budget("q-voters").UnhealthyPodEvictionPolicy).To(Equal(policyv1.IfHealthyBudget))
 		}
 	}, SpecTimeout(time.Minute))
 })

@@ -29,6 +29,7 @@ const (
 	release010 = "47ad2c2"
 	release020 = "406963f"
 	release080 = "c830a18d"
+	release090 = "deffcaee"
 )
 
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
@@ -169,9 +170,10 @@ var _ = Describe("A quorum of a released operator", func() {
 
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		mended := []string{
-			"*v1alpha1.MetadataQuorum orders", // its status
-			"*v1.ConfigMap orders-identity",   // the Baseline
-			"*v1.Service orders-bootstrap",    // its selector
+			"*v1alpha1.MetadataQuorum orders",       // its status
+			"*v1.ConfigMap orders-identity",         // the Baseline
+			"*v1.Service orders-bootstrap",          // its selector
+			"*v1.PodDisruptionBudget orders-voters", // its policy for unready Pods
 		}
 		for name := range claimsOf(ctx, mq) {
 			mended = append(mended, "*v1.PersistentVolumeClaim "+name)
@@ -220,5 +222,6 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 	},
 		Entry("from 0.2.0", release020, SpecTimeout(10*time.Minute), slow),
 		Entry("from 0.8.0", release080, SpecTimeout(10*time.Minute), slow),
+		Entry("from 0.9.0", release090, SpecTimeout(10*time.Minute), slow),
 	)
 })

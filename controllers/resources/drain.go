@@ -43,11 +43,15 @@ func OpenBudget(pdb *policyv1.PodDisruptionBudget) {
 	delete(pdb.Annotations, v1alpha1.AnnotationMinAvailable)
 }
 
-func ordinaryMinAvailable(pdb *policyv1.PodDisruptionBudget) int32 {
+// OrdinaryMinAvailable returns the minAvailable that a PDB has once it is open, or 0 if that is no number.
+func OrdinaryMinAvailable(pdb *policyv1.PodDisruptionBudget) int {
 	if until, ordinary := readClosed(pdb); !until.IsZero() {
-		return ordinary
+		return int(ordinary)
 	}
-	return pdb.Spec.MinAvailable.IntVal
+	if pdb.Spec.MinAvailable == nil {
+		return 0
+	}
+	return int(pdb.Spec.MinAvailable.IntVal)
 }
 
 func readClosed(pdb *policyv1.PodDisruptionBudget) (until time.Time, ordinary int32) {

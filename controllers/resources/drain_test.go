@@ -18,7 +18,7 @@ func TestAClosedPDBKeepsItsOrdinaryValue(t *testing.T) {
 	if got := ClosedUntil(pdb); !got.Equal(until) {
 		t.Errorf("the PDB is closed until %s, want %s", got, until)
 	}
-	if !Looser(looser, pdb) || Current(pdb, looser) {
+	if OrdinaryMinAvailable(pdb) != 3 || Current(pdb, looser) {
 		t.Error("closed PDBs are not compared by their ordinary values")
 	}
 	OpenBudget(pdb)

@@ -383,8 +383,8 @@ func TestIdentityAndClaimsReadBack(t *testing.T) {
 	}
 }
 
-// minAvailable is an absolute number for any number of observers. Unhealthy members can always be
-// evicted.
+// minAvailable is an absolute number for any number of observers. Only observers and a single voter
+// can always be evicted while they are unready.
 func TestPDBsHaveAnAbsoluteMinimum(t *testing.T) {
 	for voters, want := range map[int]int32{0: 0, 2: 2, 4: 4} {
 		for _, observers := range []int{0, 1, 2, 10} {
@@ -398,8 +398,12 @@ func TestPDBsHaveAnAbsoluteMinimum(t *testing.T) {
 				if pdb.Name == "orders-observers" {
 					wantMin = int32(max(observers-1, 0))
 				}
+				policy := policyv1.AlwaysAllow
+				if pdb.Name == "orders-voters" && voters > 0 {
+					policy = policyv1.IfHealthyBudget
+				}
 				s := pdb.Spec
-				if s.MaxUnavailable != nil || s.MinAvailable.IntVal != wantMin || s.MinAvailable.StrVal != "" || *s.UnhealthyPodEvictionPolicy != policyv1.AlwaysAllow {
+				if s.MaxUnavailable != nil || s.MinAvailable.IntVal != wantMin || s.MinAvailable.StrVal != "" || *s.UnhealthyPodEvictionPolicy != policy {
 					t.Errorf("%d voters have to stay, %d observers: %s has %+v, want minAvailable %d", voters, observers, pdb.Name, s, wantMin)
 				}
 			}

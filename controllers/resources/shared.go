@@ -79,26 +79,24 @@ func Account(mq *v1alpha1.MetadataQuorum) *corev1.ServiceAccount {
 
 // budget builds the PDB that keeps the given number of a pool's members ready during a drain. It uses
 // an absolute minAvailable. For maxUnavailable or a percentage, the disruption controller would read
-// the scale subresource, which counts only observers. Members that are not ready can always be
-// evicted, so that a broken member never blocks a drain. As a result, a quorum with no ready member is
-// not protected.
+// the scale subresource, which counts only observers.
 func budget(mq *v1alpha1.MetadataQuorum, pool string, ready int) *policyv1.PodDisruptionBudget {
-	return &policyv1.PodDisruptionBudget{
+	pdb := &policyv1.PodDisruptionBudget{
 		TypeMeta:   typeMeta("policy/v1", "PodDisruptionBudget"),
 		ObjectMeta: meta(mq, BudgetName(mq.Name, pool), with(Labels(mq), map[string]string{v1alpha1.LabelPool: pool})),
-		Spec: policyv1.PodDisruptionBudgetSpec{
-			MinAvailable:               new(intstr.FromInt32(int32(ready))),
-			Selector:                   &metav1.LabelSelector{MatchLabels: poolMembers(mq.Name, pool)},
-			UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow),
-		},
+		Spec:       policyv1.PodDisruptionBudgetSpec{Selector: &metav1.LabelSelector{MatchLabels: poolMembers(mq.Name, pool)}},
 	}
+	SetMinAvailable(pdb, ready)
+	return pdb
 }
 
-// Looser reports whether the desired object is a PDB that allows more evictions than the live one, once both are open.
-func Looser(want, live Object) bool {
-	w, ok := want.(*policyv1.PodDisruptionBudget)
-	l, also := live.(*policyv1.PodDisruptionBudget)
-	return ok && also && l.Spec.MinAvailable != nil && ordinaryMinAvailable(w) < ordinaryMinAvailable(l)
+// SetMinAvailable sets the minAvailable of a rendered PDB, and the policy for unready Pods that goes with it.
+func SetMinAvailable(pdb *policyv1.PodDisruptionBudget, ready int) {
+	pdb.Spec.MinAvailable = new(intstr.FromInt32(int32(ready)))
+	pdb.Spec.UnhealthyPodEvictionPolicy = new(policyv1.AlwaysAllow)
+	if plan.ProtectsUnready(pdb.Labels[v1alpha1.LabelPool], ready) {
+		pdb.Spec.UnhealthyPodEvictionPolicy = new(policyv1.IfHealthyBudget)
+	}
 }
 
 // PrepareForApply edits a live Service so that the desired Service can be applied to it. Server-side
