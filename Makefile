@@ -364,7 +364,7 @@ e2e-quick: ## Run a three-minute subset of e2e, with processes only
 
 FOR ?= 1h
 .PHONY: churn
-churn: ## Drain, delete, patch and scale a quorum on real Pods FOR=1h while a client appends; SEED=n sets the order (root)
+churn: ## Measure each routine operation on real Pods, then mix them until FOR=1h is over; SEED=n sets the order (root)
 	$(ON_PODS) -run '^TestChurn$$' -churn=$(FOR) -seed=$(or $(SEED),$$RANDOM)
 
 .PHONY: browser

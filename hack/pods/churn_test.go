@@ -3,11 +3,14 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,118 +19,174 @@ import (
 )
 
 var (
-	churnFor = flag.Duration("churn", 0, "how long TestChurn runs")
+	churnFor = flag.Duration("churn", 0, "how long TestChurn runs, if one round of its operations takes less")
 	seed     = flag.Uint64("seed", 1, "decides the order of TestChurn's operations")
 )
 
-// TestChurn applies administrative operations in a random order.
+// TestChurn applies administrative operations to a quorum with default settings, behind a DNS cache.
+// It first measures each one alone, and then runs them in random pairs until the time is over.
 func TestChurn(t *testing.T) {
 	if *churnFor == 0 {
 		t.Skip("needs -churn: make churn runs it")
 	}
 	onPods(t, func(s *suite) {
-		s.Eager = true
-		s.Load.Pause = 150 * time.Millisecond
+		s.cacheDNS()
 		s.Namespace = "kraft-churn"
 		s.step("install the operator", s.Install)
-		s.step("apply config/samples: the quorum forms", s.Form)
-		s.step("all of these, two at a time", s.doChores)
+		s.step("apply config/samples: the quorum forms", func(ctx context.Context) (string, error) { return s.formWithObservers(ctx, 2) })
+
+		c := &churn{suite: s, end: time.Now().Add(*churnFor)}
+		for _, op := range operations {
+			for next := &op; next != nil; next = next.then {
+				c.measure(*next)
+			}
+		}
+		s.step("all of these, two at a time", c.runPairs)
 		s.step("read everything back", s.ReadBack)
 	})
 }
 
-// chore is one administrative operation: a shell script that uses the variables that doChore sets. Two
-// chores run without a pause, so the second starts while the operator is busy.
-type chore struct {
+// operation is a shell script that uses operationFunctions, and the variables that start sets.
+type operation struct {
 	name   string
 	script string
-	// rude chores remove a voter without checking the PDB. They run first in a pair, because as the second
-	// they could cost the quorum its majority.
-	rude bool
+	// first is true if the operation needs a healthy quorum, so that it cannot be the second of a pair.
+	// Most such operations bypass the PDB, and could otherwise cost the quorum its majority.
+	first bool
+	// then runs once the quorum is healthy again. It may be nil.
+	then *operation
 }
 
-var chores = []chore{
+var operations = []operation{
+	{name: "change the image", script: `spec '{"image":"'$OTHER_IMAGE'"}'`},
+	{
+		name: "change the configuration", script: `spec '{"config":{"log.level":"warn"}}'`,
+		then: &operation{name: "revert after the update", script: `spec '{"config":null}'`},
+	},
+	{name: "update, and revert during the trial", first: true, script: `spec '{"config":{"log.level":"warn"}}'
+		k wait mq/$NAME --for=jsonpath='{.status.rollout.trialStarted}'=true --timeout=10m; spec '{"config":null}'`},
+	{name: "restart all members", script: `spec '{"rollout":{"restartedAt":"'$(now)'"}}'`},
 	// The selector spares the quorums of other namespaces.
-	{name: "drain a node", script: `k label pods --all --overwrite churn=$NAMESPACE || true
+	{name: "drain the leader's node", script: `k label pods --all --overwrite churn=$NAMESPACE || true
 		k drain $NODE --pod-selector churn=$NAMESPACE --delete-emptydir-data --timeout=10m; k uncordon $NODE`},
-	{name: "cordon a node", script: `k cordon $NODE; sleep 10; k uncordon $NODE`},
-	{name: "delete a voter's pod", script: `k delete pod $VOTER`, rude: true},
-	{name: "delete the leader's pod by force", script: `k delete pod $LEADER --force --grace-period=0`, rude: true},
-	{name: "delete the PDBs", script: `k delete pdb -l $QUORUM --wait=false`, rude: true},
-	{name: "delete the Services", script: `k delete services -l $QUORUM --wait=false`},
-	{name: "delete the operator's pod", script: `kubectl delete pods --all -n ` + scenario.OperatorNamespace},
-	{name: "label the resource and its PVCs", script: `k label mq,pvc --all --overwrite example.com/team=t$COUNT`},
-	{name: "patch: restart all members", script: `spec '{"rollout":{"restartedAt":"'$(date -u +%FT%TZ)'"}}'`},
-	{name: "patch: annotate the pod template", script: `spec '{"podTemplate":{"metadata":{"annotations":{"example.com/count":"'$COUNT'"}}}}'`},
-	{name: "patch: pause for a while", script: `spec '{"paused":true}'; sleep 5; spec '{"paused":false}'`},
+	{name: "replace the leader's PVC", first: true, script: `k delete pvc --timeout=10m \
+		$(k get pod $LEADER -o jsonpath='{.spec.volumes[*].persistentVolumeClaim.claimName}')`},
+	{
+		name: "scale to five voters", script: `spec '{"voters":{"replicas":5}}'`,
+		then: &operation{name: "scale to three voters", script: `spec '{"voters":{"replicas":3}}'`},
+	},
+	{name: "rotate the CA", script: `spec '{"security":{"authority":{"rotateBefore":"'$(now)'"}}}'`},
+	{name: "hibernate and resume", script: `spec '{"hibernated":true}'
+		k wait mq/$NAME --for=condition=Hibernated --timeout=10m; spec '{"hibernated":false}'`},
+	{name: "delete a follower's Pod", first: true, script: `k delete pod $FOLLOWER`},
+	{name: "delete the leader's Pod by force", first: true, script: `k delete pod $LEADER --force --grace-period=0`},
 	{name: "scale the observers", script: `k scale mq/$NAME --replicas=$(((OBSERVERS + 1) % 4))`},
-	{name: "scale the voters", script: `spec '{"voters":{"replicas":'$((VOTERS == 3 ? 5 : 3))'}}'`},
+	{name: "cordon a node", script: `k cordon $NODE; sleep 10; k uncordon $NODE`},
+	{name: "delete the PDBs", first: true, script: `k delete pdb -l $QUORUM --wait=false`},
+	{name: "delete the Services", script: `k delete services -l $QUORUM --wait=false`},
+	{name: "delete the operator's Pod", script: `kubectl delete pods --all -n ` + scenario.OperatorNamespace},
+	{name: "label the resource and its PVCs", script: `k label mq,pvc --all --overwrite example.com/team=t$COUNT`},
+	{name: "pause for a while", script: `spec '{"paused":true}'; sleep 5; spec '{"paused":false}'`},
 	{name: "restart the API server", script: `hack/localkube/restart-apiserver`},
 }
 
-const choreFunctions = `k() { kubectl -n $NAMESPACE "$@"; }; spec() { k patch mq $NAME --type=merge -p "{\"spec\":$1}"; }; `
+const operationFunctions = `k() { kubectl -n $NAMESPACE "$@"; }
+	spec() { k patch mq $NAME --type=merge -p "{\"spec\":$1}"; }
+	now() { date -u +%FT%TZ; }
+`
 
-// doChores runs all chores repeatedly, each time in a different order. The table gets a row for each.
-func (s *suite) doChores(ctx context.Context) (string, error) {
-	s.Printf("   to repeat this order: make churn SEED=%d", *seed)
-	random := rand.New(rand.NewPCG(*seed, 0))
-	rows, times := make([]scenario.Row, len(chores)), make([]int, len(chores))
-	first, err := s.Whole(ctx)
-	if err != nil {
-		return "", err
-	}
-	mq, count := first, 0
-	var order []int
-	for end := time.Now().Add(*churnFor); time.Now().Before(end); {
-		if len(order) == 0 {
-			order = random.Perm(len(chores))
-		}
-		turn := order[:1]
-		if len(order) > 1 && !chores[order[1]].rude {
-			turn = order[:2]
-		}
-		order = order[len(turn):]
-		begun := time.Now()
-		s.Load.Mark()
-		for _, i := range turn {
-			count++
-			if err := s.doChore(ctx, chores[i], mq, count); err != nil {
-				return "", err
-			}
-		}
-		if mq, err = s.Whole(ctx); err != nil {
-			return "", err
-		}
-		gap := s.Load.LongestGap()
-		s.Printf("   healthy again; longest gap %d ms", gap.Milliseconds())
-		for _, i := range turn {
-			times[i]++
-			rows[i] = scenario.Row{
-				Name: chores[i].name, Took: rows[i].Took + time.Since(begun), Gap: max(rows[i].Gap, gap), ReadAt: "-",
-				Result: fmt.Sprintf("%d times", times[i]),
-			}
-		}
-	}
-	for i, r := range rows {
-		if times[i] > 0 {
-			s.Rows = append(s.Rows, r)
-			s.Load.NoteGap(r.Gap)
-		}
-	}
-	return fmt.Sprintf("%d chores, %d elections", count, mq.Status.Leader.Epoch-first.Status.Leader.Epoch), nil
+// churn is one run of TestChurn.
+type churn struct {
+	*suite
+	end        time.Time
+	count      int    // of the operations so far
+	firstImage string // of the quorum
 }
 
-// doChore does the count-th chore of the run. The voters take turns.
-func (s *suite) doChore(ctx context.Context, c chore, mq *v1alpha1.MetadataQuorum, count int) error {
-	s.Printf("-- %d: %s", count, c.name)
-	voters := votersOf(mq)
-	voter := voters[count%len(voters)]
-	command := exec.CommandContext(ctx, "bash", "-euc", choreFunctions+c.script)
-	command.Env = append(command.Environ(), "NAMESPACE="+s.Namespace, "NAME="+s.Name, "QUORUM="+v1alpha1.LabelQuorum+"="+s.Name,
-		"LEADER="+mq.Status.Leader.Pod, "VOTER="+voter.Pod, "NODE="+s.Nodes[voter.Pod],
-		fmt.Sprint("VOTERS=", len(voters)), fmt.Sprint("OBSERVERS=", len(mq.Status.Members)-len(voters)), fmt.Sprint("COUNT=", count))
-	if _, err := s.Show(command); err != nil {
-		return fmt.Errorf("%s: %w", c.name, err)
+// measure runs an operation as a step of its own, once no DNS cache has an address from the one before.
+func (c *churn) measure(op operation) {
+	if err := c.awaitOpenPDBs(c.t.Context()); err != nil {
+		c.t.Fatal(err)
 	}
-	return nil
+	c.step(op.name, func(ctx context.Context) (string, error) {
+		elections, err := c.run(ctx, op)
+		return fmt.Sprintf("elections: %d, longest gap %d ms", elections, c.Load.LongestGap().Milliseconds()), err
+	})
+}
+
+// runPairs runs all operations repeatedly, each time in a different order. The second of a pair starts
+// while the operator is busy.
+func (c *churn) runPairs(ctx context.Context) (string, error) {
+	c.Printf("   to repeat this order: make churn SEED=%d", *seed)
+	random := rand.New(rand.NewPCG(*seed, 0))
+	before := c.count
+	var queue []operation
+	for time.Now().Before(c.end) {
+		if len(queue) == 0 {
+			queue = slices.Clone(operations)
+			random.Shuffle(len(queue), reflect.Swapper(queue))
+		}
+
+		turn := queue[:1]
+		if len(queue) > 1 && !queue[1].first {
+			turn = queue[:2]
+		}
+		queue = queue[len(turn):]
+		if _, err := c.run(ctx, turn...); err != nil {
+			return "", err
+		}
+
+		for _, op := range turn {
+			if op.then != nil {
+				queue = append([]operation{*op.then}, queue...)
+			}
+		}
+	}
+	return fmt.Sprintf("%d operations", c.count-before), nil
+}
+
+// run starts the operations without a pause, and waits until the quorum is healthy again.
+func (c *churn) run(ctx context.Context, turn ...operation) (elections int32, err error) {
+	before, err := c.Settled(ctx, 10*time.Minute)
+	if err != nil {
+		return 0, err
+	}
+	pods, err := c.Members(ctx)
+	if err != nil {
+		return 0, err
+	}
+
+	for _, op := range turn {
+		if err := c.start(ctx, op, before, pods[before.Status.Leader.Pod].Spec.NodeName); err != nil {
+			return 0, fmt.Errorf("%s: %w", op.name, err)
+		}
+	}
+
+	after, err := c.Whole(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return after.Status.Leader.Epoch - before.Status.Leader.Epoch, nil
+}
+
+// start runs an operation's script. The followers take turns, and so do the two images.
+func (c *churn) start(ctx context.Context, op operation, mq *v1alpha1.MetadataQuorum, leadersNode string) error {
+	c.count++
+	c.Printf("-- %d: %s", c.count, op.name)
+
+	leader := mq.Status.Leader.Pod
+	followers := slices.DeleteFunc(votersOf(mq), func(m v1alpha1.MemberStatus) bool { return m.Pod == leader })
+	c.firstImage = cmp.Or(c.firstImage, mq.Status.Image)
+	otherImage := c.NewImage
+	if mq.Status.Image == otherImage {
+		otherImage = c.firstImage
+	}
+
+	command := exec.CommandContext(ctx, "bash", "-euc", operationFunctions+op.script)
+	command.Env = append(command.Environ(),
+		"NAMESPACE="+c.Namespace, "NAME="+c.Name, "QUORUM="+v1alpha1.LabelQuorum+"="+c.Name, "OTHER_IMAGE="+otherImage,
+		"LEADER="+leader, "NODE="+leadersNode, "FOLLOWER="+followers[c.count%len(followers)].Pod,
+		fmt.Sprint("OBSERVERS=", mq.Status.Observers.Ready), fmt.Sprint("COUNT=", c.count))
+	_, err := c.Show(command)
+	return err
 }

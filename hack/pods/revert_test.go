@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +33,53 @@ func TestLateRevert(t *testing.T) {
 		s.step("the leader is drained during a late revert", s.evictLeaderInLateRevert)
 		s.step("read everything back", s.ReadBack)
 	})
+}
+
+// TestRevertAdvice runs the command that the status names while a late revert waits for DNS caches.
+func TestRevertAdvice(t *testing.T) {
+	onPods(t, func(s *suite) {
+		s.cacheDNS()
+		s.step("install the operator", s.Install)
+		s.step("a quorum forms", func(ctx context.Context) (string, error) { return s.FormWith(ctx, votersOnly) })
+		s.step("the user moves leadership away from a revision that rejects writes", s.followRevertAdvice)
+		s.step("read everything back", s.ReadBack)
+	}, "plugin")
+}
+
+func (s *suite) followRevertAdvice(ctx context.Context) (string, error) {
+	writer, bad, err := s.rejectWrites(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer writer.stop()
+	if err := s.Patch(ctx, goodWithTrial); err != nil {
+		return "", err
+	}
+
+	var command string
+	_, err = s.awaitStatus(ctx, "a command for the handoff", func(st *v1alpha1.MetadataQuorumStatus) bool {
+		_, command, _ = strings.Cut(apimeta.FindStatusCondition(st.Conditions, v1alpha1.ConditionReady).Message, "run: ")
+		return command != ""
+	})
+	if err != nil {
+		return "", err
+	}
+	s.Printf("   $ %s", command)
+	if _, err := s.Show(exec.CommandContext(ctx, "sh", "-c", command)); err != nil {
+		return "", err
+	}
+
+	if _, err := s.awaitWrite(ctx, writer, nil); err != nil {
+		return "", err
+	}
+	after, err := s.Settled(ctx, 5*time.Minute)
+	if err != nil {
+		return "", err
+	}
+	if elections := after.Status.Leader.Epoch - bad.Status.Leader.Epoch; elections != 1 {
+		return "", fmt.Errorf("the revert took %d elections, want only that of the command", elections)
+	}
+	return "writes succeed again, after one election", nil
 }
 
 // The trial is longer than the patience of any step, so a revert that had one would fail the test.

@@ -33,6 +33,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.6.0", commit: "caac3d4"},
 	{version: "0.7.0", commit: "2389ef3"},
 	{version: "0.8.0", commit: "c830a18d"},
+	{version: "0.9.0", commit: "deffcaee"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.

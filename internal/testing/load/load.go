@@ -113,13 +113,6 @@ func (l *Load) Mark() {
 	l.lastAck = time.Now()
 }
 
-// NoteGap includes a gap from before the mark in the measurement.
-func (l *Load) NoteGap(gap time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.longest = max(l.longest, gap)
-}
-
 // LongestGap returns the longest time since Mark without an acknowledgement, including the current gap while the writers run.
 func (l *Load) LongestGap() time.Duration {
 	l.mu.Lock()
