@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -233,5 +234,24 @@ func TestLagNeedsOnlyItsOwnRoom(t *testing.T) {
 				t.Errorf("changes kept: %t, reported as shortened: %t; want %t and %t", kept, shortened, row.kept, row.shortened)
 			}
 		})
+	}
+}
+
+// A download that fails for lack of space leaves the disk above its reserve, so that cannot end the lag.
+func TestDownloadEndsTheLagOnATightDisk(t *testing.T) {
+	id, content := leaderSnapshot(t)
+	d := newDriver(t, 3)
+	d.reopenWith(0, Snapshots{Bytes: 20 << 20, Interval: time.Millisecond, DeleteRetention: time.Hour, Lag: defaultLag})
+	d.leaveFree(d.r.Dir().Reserve() + 30<<20)
+	d.respond(d.follow(6), 6, slices.Concat(logged(t, 0, 6, 6, 6)...), 3)
+	d.pass(10 * time.Millisecond)
+	if s := d.r.Snapshots(); s.Count != 1 || s.HistoryShortened {
+		t.Fatalf("before the download: %+v, want one snapshot in its lag", s)
+	}
+
+	d.offer(d.fetch(), 6, id)
+	d.piece(6, id, content, 100)
+	if !d.r.Snapshots().HistoryShortened {
+		t.Error("the history keeps its files during the download")
 	}
 }
