@@ -71,6 +71,7 @@ func TestFilteredFetchKeepsTheEpochOfWhatItSkips(t *testing.T) {
 
 func TestWaitsOfIdleTablesEndTogether(t *testing.T) {
 	const tables, polls = 140, 5
+	const roundTrip = 2 * time.Millisecond // of memnet.For; a Fetch that arrives on the grain waits its whole second
 	for name, prefix := range map[string]string{"with a prefix": "flags/", "without a prefix": ""} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -89,7 +90,7 @@ func TestWaitsOfIdleTablesEndTogether(t *testing.T) {
 							began := time.Now()
 							w.request("quorum", tableFetch(end, -1, wire.Filter{Prefix: prefix}))
 							// Only the first wait is shorter, so a Table polls no more often than before.
-							if took := time.Since(began); took > time.Second || took < 900*time.Millisecond || (i > 0 && took != time.Second) {
+							if took := time.Since(began); took > time.Second+roundTrip || took < 900*time.Millisecond || (i > 0 && took != time.Second) {
 								t.Errorf("poll %d took %v, want a second", i, took)
 							}
 							mu.Lock()
