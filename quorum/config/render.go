@@ -41,7 +41,7 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration reference
 
-On Kubernetes the operator writes this file, and [spec.config](operations.md#configure-members) sets most keys. You can also run
+On Kubernetes the operator writes this file, and [spec.config](updates.md#configure-members) sets most keys. You can also run
 ` + "`quorum run`" + ` on its own. [Run without Kubernetes](standalone.md) has a complete example.
 
 A member reads one file in the syntax of Java's properties: ` + "`key=value`" + `, comments with ` + "`#`" + `, a line continued by ` + "`\\`" + `, a
