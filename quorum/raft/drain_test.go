@@ -97,3 +97,51 @@ func TestOnlyAnActiveObserverDelaysAShutdown(t *testing.T) {
 		}
 	}
 }
+
+func TestAFormerLeaderDrainsOnlyItsOwnLogAndEpochWhileItStops(t *testing.T) {
+	for name, c := range map[string]struct {
+		truncated, stops, served bool
+		epoch                    Epoch // of the observer
+	}{
+		"it stops":                         {stops: true, epoch: 1, served: true},
+		"it keeps running":                 {epoch: 1},
+		"a successor has truncated it":     {stops: true, epoch: 1, truncated: true},
+		"the observer is in a later epoch": {stops: true, epoch: 2},
+	} {
+		m, n, seen := aheadOfObserver(t, 1, 2, 3)
+		committed := n.log.position()
+		appendAndFlush(m, 51)
+
+		if c.truncated {
+			ask(t, m, begin(2, 2, testEndpoints(2)))
+			respond(m, FetchResponse{Diverging: &committed, HighWatermark: Unknown})
+		}
+		ask(t, m, VoteRequest{ClusterID: testCluster, Replica: testKey(3), Voter: testKey(1), Epoch: 3})
+		if c.stops {
+			do(m, Shutdown{})
+		}
+
+		if r, _ := observerFetch(m, c.epoch, seen, seen); r.succeeded() != c.served {
+			t.Errorf("%s: the observer gets %+v, want records: %t", name, r, c.served)
+		}
+	}
+}
+
+func TestADrainSendsNoRecordsThatDoNotContinueTheObserversLog(t *testing.T) {
+	m, n, _ := aheadOfObserver(t, 1)
+	created, _ := m.snapshotAt(n.log.end)
+	do(m, created)
+	do(m, Shutdown{})
+
+	if r, _ := observerFetch(m, 1, 0, Unknown); r.Snapshot == nil || r.End > r.Offset {
+		t.Errorf("an empty observer gets %+v, want only a snapshot", r)
+	}
+
+	longer := FetchRequest{
+		ClusterID: testCluster, Replica: testKey(1000), Epoch: 1,
+		Offset: n.log.end + 1, LastFetchedEpoch: 1, HighWatermark: n.log.end,
+	}
+	if r := ask(t, m, longer).(FetchResponse); r.Diverging == nil {
+		t.Errorf("an observer with a longer log gets %+v, want the position at which it diverges", r)
+	}
+}

@@ -387,3 +387,40 @@ func TestArrivingResponseRestartsTheRequestTimeoutButNotTheFetchTimer(t *testing
 		t.Errorf("after the fetch timeout, the voter is %v", n.role)
 	}
 }
+
+func TestAVoterThatIsConfiguredAsAnObserverFlushesBeforeItAcknowledges(t *testing.T) {
+	m, n := followerOf(t)
+	n.cfg.ObserverOnly = true
+	if sends := respond(m, FetchResponse{Batches: []Batch{batch(3, 7)}}).sends; len(sends) > 0 {
+		t.Errorf("the voter sends %+v, want nothing before the flush", sends)
+	}
+}
+
+func TestABatchThatEndsBeforeItsStartIsNotAppended(t *testing.T) {
+	m, _ := followerOf(t)
+	backwards := Batch{BaseOffset: 3, LastOffset: 2, Epoch: 7, Bytes: 10}
+	if appends := respond(m, FetchResponse{Batches: []Batch{backwards}}).ready.Appends; len(appends) > 0 {
+		t.Errorf("the follower appends %+v, want nothing", appends)
+	}
+}
+
+func TestTheExitOfAnotherMemberStartsNoFailover(t *testing.T) {
+	for name, exit := range map[string]func(*member){
+		"another follower": func(m *member) { do(m, ConnectionLost{Peer: 3, Refused: true}) },
+		"a bootstrap server": func(m *member) {
+			do(m, Outcome{Correlation: m.node.fetch.correlation, Failure: Disconnected})
+			outcome(t, m, m.node.fetch.to, nil)
+		},
+	} {
+		m, n := followerOf(t)
+		respond(m, FetchResponse{HighWatermark: Unknown})
+		exit(m)
+
+		preVote := VoteRequest{
+			ClusterID: testCluster, Replica: testKey(3), Voter: testKey(1), Epoch: 7, Last: n.log.position(), PreVote: true,
+		}
+		if ask(t, m, preVote).(VoteResponse).Granted {
+			t.Errorf("after %s has exited, the follower grants a pre-vote against its leader", name)
+		}
+	}
+}

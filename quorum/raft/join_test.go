@@ -78,3 +78,37 @@ func TestUnsupportedUpdateDoesNotHoldUpFetching(t *testing.T) {
 		t.Fatalf("sends %+v, want a Fetch to the leader", out.sends)
 	}
 }
+
+// commitEpochStart lets a follower fetch the first record of its leader's epoch and learn of its
+// commit. It returns the requests that the follower then sends.
+func commitEpochStart(m *member) []Send {
+	n := m.node
+	respond(m, FetchResponse{HighWatermark: Unknown, Batches: []Batch{batch(n.log.end, n.state.Epoch)}})
+	do(m, m.flushed())
+	return respond(m, FetchResponse{HighWatermark: n.log.end}).sends
+}
+
+func TestAFollowerKeepsFetchingFromALeaderThatAdvertisesOnlyAnotherListener(t *testing.T) {
+	m, _ := followerOf(t)
+	ask(t, m, begin(2, 8, testEndpoints(2)[:1]))
+
+	sends := commitEpochStart(m)
+	if len(sends) != 1 {
+		t.Fatalf("the follower sends %+v, want one request", sends)
+	}
+	if _, ok := sends[0].Request.(FetchRequest); !ok || sends[0].To.Host == "" {
+		t.Errorf("the follower sends a %T to %+v, want a Fetch to a bootstrap server", sends[0].Request, sends[0].To)
+	}
+}
+
+func TestAnUpdateIsNotRepeatedWhileItIsInFlight(t *testing.T) {
+	m, n := followerOf(t)
+	n.cfg.RequestTimeout = 2 * n.cfg.slowRetry()
+	do(m, Hold{Elections: true})
+	commitEpochStart(m)
+
+	n.now = n.now.Add(n.cfg.slowRetry())
+	if sends := do(m, Deadline{}).sends; len(sends) > 0 {
+		t.Errorf("the follower sends %+v, want nothing before the request times out", sends)
+	}
+}

@@ -144,3 +144,77 @@ func TestNoVoteInTheEpochThatWasFoundOnTheDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestAVoterThatLacksCommittedRecordsDoesNotCampaignAtItsStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		voters VoterSet
+		voted  ReplicaKey
+	}{
+		"a former candidate": {voters: testVoters(1, 2, 3), voted: testKey(1)},
+		"a sole voter":       {voters: testVoters(1), voted: NoReplica},
+	} {
+		cfg := testConfig(1, c.voters)
+		cfg.State = ElectionState{Epoch: 7, Leader: None, Voted: c.voted}
+		cfg.Log = LogState{Control: dynamic(c.voters), Lacks: OffsetAndEpoch{Offset: 10, Epoch: 6}}
+
+		n, err := New(cfg, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n.role != Unattached {
+			t.Errorf("%s starts as %s, want Unattached", name, n.role)
+		}
+	}
+}
+
+// After one truncation, a log may still have other records than the leader's below the high watermark.
+func TestADivergedLogLacksCommittedRecordsWhateverItsLength(t *testing.T) {
+	m, n := followerOf(t)
+	respond(m, FetchResponse{Diverging: &OffsetAndEpoch{Offset: 2, Epoch: 6}, HighWatermark: 2})
+
+	request := VoteRequest{ClusterID: testCluster, Replica: testKey(3), Voter: testKey(1), Epoch: 8, Last: n.log.position()}
+	if ask(t, m, request).(VoteResponse).Granted {
+		t.Errorf("the voter votes for a log that ends at %+v, although epoch 7 has committed a record", request.Last)
+	}
+}
+
+func TestTheFirstHighWatermarkIsStoredIfTheLeaderHadNoneWhenItWasFound(t *testing.T) {
+	m, _ := nodeOf(t, ElectionState{Epoch: 7, Leader: None, Voted: NoReplica}, 5, 6, 6)
+	respond(m, FetchResponse{Header: Header{Epoch: 7, Leader: 2}, HighWatermark: Unknown})
+
+	want := OffsetAndEpoch{Offset: 10, Epoch: 7}
+	if got := respond(m, FetchResponse{HighWatermark: 10}).ready.Lacks; !samePosition(got, &want) {
+		t.Errorf("the voter stores that it lacks %+v, want %+v", got, want)
+	}
+}
+
+func TestALateResponseCountsOnlyIfTheCurrentLeaderHasServedIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		header Header
+		counts bool
+	}{
+		"the leader":       {header: Header{Epoch: 7, Leader: 2}, counts: true},
+		"an error":         {header: Header{Epoch: 7, Leader: 2, Error: NotLeaderOrFollower}},
+		"an earlier epoch": {header: Header{Epoch: 6, Leader: 2}},
+		"another leader":   {header: Header{Epoch: 7, Leader: 3}},
+	} {
+		m, _ := followerOf(t)
+		late := Outcome{Correlation: 999, Response: FetchResponse{Header: c.header, HighWatermark: 10}}
+		if lacks := do(m, late).ready.Lacks; (lacks != nil) != c.counts {
+			t.Errorf("%s: the voter stores that it lacks %+v, want a position: %t", name, lacks, c.counts)
+		}
+	}
+}
+
+func TestARolledBackLogThatCannotBeComparedGetsNoHighWatermark(t *testing.T) {
+	m, n := leaderOf(t)
+	created, _ := m.snapshotAt(n.log.end)
+	do(m, created)
+	cleaned, _ := m.clean(1)
+	do(m, cleaned)
+
+	const newConn = 22
+	if r := answerTo(fetch(m, 2, newConn, 1), 2).(FetchResponse); r.HighWatermark != Unknown {
+		t.Errorf("the voter gets %+v, want no high watermark", r)
+	}
+}

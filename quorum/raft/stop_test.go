@@ -147,3 +147,19 @@ func TestStopWithAControlBatchHeld(t *testing.T) {
 		t.Errorf("stopped %v, answered %v", n.stopped, ids)
 	}
 }
+
+func TestAStoppingSoleVoterCommitsTheWritesThatItHasAccepted(t *testing.T) {
+	m, n := leaderOfSet(t, 1)
+	n.cfg.AppendLinger = time.Millisecond
+	do(m, Propose{ID: 50, Records: 1, Bytes: 10})
+	if do(m, Shutdown{}).ready.Stopped {
+		t.Fatal("the voter has stopped before it appended the write")
+	}
+
+	n.now = n.now.Add(n.cfg.AppendLinger)
+	do(m, Deadline{})
+	out := do(m, m.flushed())
+	if r, ok := answerTo(out.answers, 50).(ProposeResult); !ok || r.Error != NoError || !out.ready.Stopped {
+		t.Errorf("the responses are %+v, stopped: %t; want a success and the stop", out.answers, out.ready.Stopped)
+	}
+}
