@@ -2,7 +2,10 @@ package transport
 
 import (
 	"bytes"
+	"errors"
+	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -39,5 +42,48 @@ func TestAnswersToAClientThatDoesNotReadNeitherWaitNorGetLost(t *testing.T) {
 		if got := readFrame(t, c); got != strings.Repeat(letter, size) {
 			t.Fatalf("answer %d has %d bytes, %d of them %q: want %d", i, len(got), strings.Count(got, letter), letter, size)
 		}
+	}
+}
+
+// beforeWrite calls a function before each blocking write.
+type beforeWrite struct {
+	net.Conn
+	call func()
+}
+
+func (c beforeWrite) Write(p []byte) (int, error) {
+	c.call()
+	return c.Conn.Write(p)
+}
+
+// TLS writes messages of its own at any time, also when the kernel has just got room again.
+func TestAWriteDoesNotOvertakeBufferedBytes(t *testing.T) {
+	c := dial(t, serve(t, &Server{Handle: echo}))
+	socket := &nonblockingConn{Conn: c, pending: frame("buffered")}
+	socket.setNonblocking()
+
+	_, _ = socket.Write(frame("before the drain"))
+	socket.Conn = beforeWrite{Conn: c, call: sync.OnceFunc(func() { _, _ = socket.Write(frame("during the drain")) })}
+	if err := socket.drain(); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, want := range []string{"buffered", "before the drain", "during the drain"} {
+		if got := readFrame(t, c); got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestTheBufferForAPeerThatDoesNotReadIsBounded(t *testing.T) {
+	socket := &nonblockingConn{Conn: dial(t, serve(t, &Server{Handle: echo})), pending: frame("buffered")}
+	socket.setNonblocking()
+
+	var err error
+	for range 4 {
+		_, err = socket.Write(make([]byte, smallMessage))
+	}
+	if !errors.Is(err, errPeerNotReading) {
+		t.Errorf("the last write returns %v, want %v", err, errPeerNotReading)
 	}
 }
