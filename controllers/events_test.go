@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -38,6 +41,37 @@ func TestOnlyAnElectionThatLastsIsAnOutage(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("an election of %s causes the events %v, want %v", lasts, got, want)
+		}
+	}
+}
+
+func TestNoStageOfAHandoffIsAnOutage(t *testing.T) {
+	healthy := func(*scope, []*status.Member) {}
+	for reason, stage := range map[string]func(*scope, []*status.Member){
+		v1alpha1.ReasonNoLeader:            func(_ *scope, a []*status.Member) { leaderGone(a) },
+		v1alpha1.ReasonLeaderNotCommitting: func(_ *scope, a []*status.Member) { a[1].EpochCommitted = false },
+	} {
+		recorder := events.NewFakeRecorder(20)
+		api := &outdatedCRD{status: prunedStatus{stored: trouble(healthy).mq}}
+		r := &MetadataQuorumReconciler{Client: api, Recorder: recorder}
+		report := func(s *scope) *metav1.Condition {
+			s.mq = api.status.stored
+			if _, err := r.report(t.Context(), s, plan.Next(s.obs), nil); err != nil {
+				t.Fatal(err)
+			}
+			return meta.FindStatusCondition(api.status.stored.Status.Conditions, v1alpha1.ConditionQuorumAvailable)
+		}
+
+		report(trouble(healthy))
+		if got := report(trouble(stage)); got.Reason != reason {
+			t.Fatalf("the condition is %+v, want the reason %s", got, reason)
+		}
+		report(trouble(healthy))
+
+		for len(recorder.Events) > 0 {
+			if e := <-recorder.Events; strings.Contains(e, eventQuorumLost) || strings.Contains(e, eventQuorumRestored) {
+				t.Errorf("a moment of %s causes the event %q", reason, e)
+			}
 		}
 	}
 }

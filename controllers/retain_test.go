@@ -89,3 +89,14 @@ func TestRetainTakesEffectUnderAnInvalidSpec(t *testing.T) {
 		})
 	}
 }
+
+func TestASecretWithoutAnOwnerCountsAsRetained(t *testing.T) {
+	s := appending(passTime, 1)
+	s.mq.Status.Security = &v1alpha1.SecurityStatus{}
+	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q-authority"}}
+	r := &MetadataQuorumReconciler{APIReader: readerOf(secret)}
+
+	if err := r.observeOwnedSecrets(t.Context(), s); err != nil || s.whenDeleted() != v1alpha1.Retain {
+		t.Errorf("the status shows %s (%v), want Retain", s.whenDeleted(), err)
+	}
+}

@@ -125,3 +125,22 @@ func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestAVolumeThatOtherNodesCanMountIsNotGone(t *testing.T) {
+	host := func(operator corev1.NodeSelectorOperator, name string) corev1.NodeSelectorTerm {
+		return corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{
+			{Key: corev1.LabelHostname, Operator: operator, Values: []string{name}},
+		}}
+	}
+	for name, terms := range map[string][]corev1.NodeSelectorTerm{
+		"either of two nodes": {host(corev1.NodeSelectorOpIn, "deleted"), host(corev1.NodeSelectorOpIn, "other")},
+		"all nodes but one":   {host(corev1.NodeSelectorOpNotIn, "deleted")},
+	} {
+		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
+		volume.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: terms}}
+		r := &MetadataQuorumReconciler{APIReader: readerOf(volume)}
+		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{}) {
+			t.Errorf("a volume for %s is pinned to %+v, want no node", name, got)
+		}
+	}
+}
