@@ -115,6 +115,13 @@ type seen struct {
 	looked        bool          // the oracle has checked this process at least once
 	wrongClock    bool          // it has started with a wrong wall clock
 	checkQuorum   checkQuorum
+	led           leadership
+}
+
+// leadership is the state of a process after the last step that it began or ended as the leader.
+type leadership struct {
+	stepped time.Duration
+	logEnd  int64
 }
 
 // fetchSeen is the Fetch that a process has in flight. The oracle forgets it when the process changes
@@ -241,6 +248,12 @@ func (o *oracle) checkMember(m *member) {
 	if s.role == raft.Leader && s.highWatermark != raft.Unknown && s.highWatermark <= st.EpochStart {
 		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d "+
 			"has committed", m.id, s.epoch, s.highWatermark, st.EpochStart)
+	}
+	if s.role == raft.Leader || before.role == raft.Leader {
+		s.led = leadership{stepped: o.w.now, logEnd: m.disk.log.end}
+	}
+	if c := st.VoterChange; c != nil && (s.handoff == raft.HandoffConverging || s.handoff == raft.HandoffPausing) {
+		o.w.violate("NoHandoffDuringChange", "node %d hands off during the voter change %+v", m.id, *c)
 	}
 	o.checkLog(m, &st)
 	o.checkVoters(m, &st)

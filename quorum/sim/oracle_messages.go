@@ -150,6 +150,17 @@ func (o *oracle) checkResponse(m *member, x *exchange, result any) {
 		if r.Diverging != nil {
 			o.w.saw(diverging)
 		}
+		if r.TopError == raft.NoError && r.Error == raft.NoError {
+			o.checkServedFetch(m, x.payload.(raft.FetchRequest))
+		}
+	case raft.AddRaftVoterResponse:
+		if r.Error == raft.NoError && x.payload.(raft.AddRaftVoterRequest).AckWhenCommitted {
+			o.checkChangeAck(m)
+		}
+	case raft.RemoveRaftVoterResponse:
+		if r.Error == raft.NoError {
+			o.checkChangeAck(m)
+		}
 	case replica.ProduceResult:
 		op := x.payload.(clientCall).operation.(*appendOp)
 		switch r.Error {
@@ -181,6 +192,29 @@ func (o *oracle) checkResponse(m *member, x *exchange, result any) {
 		if r.Error == raft.NoError && r.Offset > o.committedEnd() {
 			o.w.violate("CommittedPrefix", "node %d names offset %d as the latest, committed is %d", m.id, r.Offset, o.committedEnd())
 		}
+	}
+}
+
+// checkServedFetch checks that a member was entitled to serve a replica's Fetch.
+func (o *oracle) checkServedFetch(m *member, r raft.FetchRequest) {
+	led := m.seen.led
+	switch leader, known := o.leaders[r.Epoch]; {
+	case !known || leader != m.id:
+		o.w.violate("ServedByLeader", "node %d serves a Fetch of epoch %d, which it has not led", m.id, r.Epoch)
+	case led.stepped == m.stepped:
+	case !m.stopping:
+		o.w.violate("ServedByLeader", "node %d serves a Fetch, although it neither leads nor stops", m.id)
+	case led.logEnd != m.disk.log.end:
+		o.w.violate("ServedByLeader", "node %d serves a Fetch from a log that ends at %d, but at %d when it led",
+			m.id, m.disk.log.end, led.logEnd)
+	}
+}
+
+// checkChangeAck checks the acknowledgement of a voter change.
+func (o *oracle) checkChangeAck(m *member) {
+	if sets := m.disk.log.sets; len(sets) > 0 && sets[len(sets)-1].last >= o.committedEnd() {
+		o.w.violate("AckedChangeIsCommitted", "node %d acknowledges the voter set at offset %d, committed is %d",
+			m.id, sets[len(sets)-1].last, o.committedEnd())
 	}
 }
 
