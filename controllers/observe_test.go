@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -28,5 +30,17 @@ func TestPlacedAlike(t *testing.T) {
 		if got := s.placedAlike(v1alpha1.PoolObservers); got != want || !s.placedAlike(v1alpha1.PoolVoters) {
 			t.Errorf("an observer runs %q: observers are placed alike: %t, want %t; voters always are", observerRuns, got, want)
 		}
+	}
+}
+
+func TestAnApplicationsPodWithTheQuorumsLabelIsIgnored(t *testing.T) {
+	api := readerOf(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+		Namespace: "ns", Name: "app", Labels: map[string]string{v1alpha1.LabelQuorum: "q"},
+	}})
+	s := &scope{mq: appending(passTime, 1).mq, from: api}
+	r := &MetadataQuorumReconciler{APIReader: api}
+
+	if err := r.observePods(t.Context(), s); err != nil || len(s.obs.Pods)+len(s.obs.Conflicts) > 0 {
+		t.Errorf("got the members %v, the conflicts %v and the error %v, want none", s.obs.Pods, s.obs.Conflicts, err)
 	}
 }

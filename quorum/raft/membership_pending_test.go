@@ -94,3 +94,19 @@ func TestALeaderResignsOnlyAfterItsTargetHasAnsweredANewRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUpdateOfAStaticLeaderAppendsNoVoterSet(t *testing.T) {
+	cfg := testConfig(1, testVoters(1))
+	cfg.StaticVoters = static(testVoters(1))
+	m := newMember(cfg, nil)
+	if err := m.boot(0); err != nil {
+		t.Fatal(err)
+	}
+	m.take()
+	do(m, m.flushed())
+
+	update := UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: m.node.ownEntry()}
+	if appends := do(m, Inbound{ID: changeID, Request: update}).ready.Appends; len(appends) > 0 {
+		t.Errorf("the leader appends %+v at kraft.version 0, want nothing", appends)
+	}
+}

@@ -96,3 +96,15 @@ func TestMemberWithoutAClientListenerGetsNoStandIn(t *testing.T) {
 	m.expect(forgetAfter, listing{4, 5, 0})
 	m.expect(time.Minute, listing{4, 4, 0})
 }
+
+func TestANewDiskAtTheSameAddressChangesTheTable(t *testing.T) {
+	m := newLeaderTable(t)
+	before := m.version
+
+	replaced := memberWithID(1)
+	replaced.Key.DirectoryID[1]++
+	m.recordFetch(0, 1, replaced.Key, &wire.FetchTag{Listeners: replaced.Listeners}, &transport.Conn{})
+	if m.version == before {
+		t.Error("the table keeps its version, so the other members keep the old directory id")
+	}
+}
