@@ -163,9 +163,12 @@ GO_TEST = GOGC=400 go test -vet=off -p=$$(($(CORES) + 2)) -shuffle=on
 SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
 	./quorum/sim ./quorum/storage
 
+# Each of these tests of the server needs several seconds of CPU time, so test-core runs it instead of test-unit.
+LONG_TESTS = Delivery|AFleetCostsNoElection|QuorumGrowsFromOneVoterUnderWrites|RollingUpdateWhileObserversAndTablesCatchUp
+
 .PHONY: test-unit
-test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
-	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
+test-unit: ## Run all tests but the operator's envtest suite, the server's long tests and the real-time tests
+	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^Test(Controllers|$(LONG_TESTS))$$' $(SLOW_PACKAGES) ./...
 
 .PHONY: test-long
 test-long: ## Run the operator's long specs, test-core and test-tools
@@ -176,10 +179,10 @@ test-tools: ## Test the push of an image and the download of an API server; this
 	$(GO_TEST) -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the tests of storage, elections and readers with more seeds, and those of the core with its expensive assertions
+test-core: ## Run the server's long tests, those of storage, elections and readers with more seeds, and the core's expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
-	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test(Delivery|ReadersSurviveChurn|EveryReaderAdvances)$$' \
+	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
