@@ -128,8 +128,8 @@ func budgetAllowsNoEviction(o Observation, next member) bool {
 			ready++
 		}
 	}
-	if !next.pod.Ready {
-		return ready < Budget(o)
+	if !next.pod.Ready { // after an election, it may be ready in a moment, and let a drain take another voter
+		return ready < Budget(o) && o.unreadyUnderLeader(next.pod) >= silentAfter
 	}
 
 	awaitsVoter := slices.ContainsFunc(wanted(o), func(m member) bool {

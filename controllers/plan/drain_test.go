@@ -166,6 +166,13 @@ func TestAnUnreadyVoterIsDeletedOnlyIfThePDBProtectsIt(t *testing.T) {
 	}
 }
 
+func TestAVoterThatHasJustBecomeUnreadyIsNotDeleted(t *testing.T) {
+	o := quiet(upgrade(1000), unready(0, 2), pods(func(p *Pod) { p.UnreadySince = now }, 0, 2))
+	if got := disruption(Next(o)); !is[EvictPod](got) {
+		t.Errorf("got %#v, want an eviction", got)
+	}
+}
+
 func TestAFailedUpdateOfThePDBHoldsVotersOnlyAfterAHibernation(t *testing.T) {
 	for minAvailable, want := range map[int]bool{0: false, 2: true} {
 		o := quiet(noPod(0, 1, 2, 1000, 1001), noView)

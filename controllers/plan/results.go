@@ -67,6 +67,9 @@ func (e attempt) blocks(o Observation, a Action) bool {
 	case evicts && pacedPool(e.action) == v1alpha1.Pool(eviction.NodeID):
 		// The API server refuses evictions until the disruption controller has seen a PDB's change.
 		return e.result == Succeeded
+	case changesVoters(a) && writesBudget(e.action):
+		// A drain may have evicted a voter under the old PDB since the observation.
+		return true
 	case marked && deletesFormatPod:
 		// Until the PVC is marked, only the Pod shows that a format or a restore has finished.
 		return e.result != Succeeded
@@ -155,4 +158,10 @@ func writesBudget(a Action) bool {
 	create, _ := a.(CreateShared)
 	apply, _ := a.(ApplyShared)
 	return create.Kind == KindBudget || apply.Kind == KindBudget
+}
+
+func changesVoters(a Action) bool {
+	_, adds := a.(AddVoter)
+	_, removes := a.(RemoveVoter)
+	return adds || removes
 }

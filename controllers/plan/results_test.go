@@ -20,6 +20,7 @@ func TestWhichResultsBlockTheDisruptiveAction(t *testing.T) {
 		"an observer has been added":          {o: quiet(), earlier: CreateClaim{NodeID: 1002}, result: Succeeded, next: evict},
 		"or has got its old PVC back":         {o: quiet(), earlier: UnparkClaim{NodeID: 1002}, result: Succeeded, next: evict},
 		"an observer's PVC was rejected":      {o: quiet(), earlier: CreateClaim{NodeID: 1002}, result: QuotaExceeded, next: evict, admit: true},
+		"a new PDB precedes a voter change":   {quiet(), ApplyShared{Kind: KindBudget}, Succeeded, RemoveVoter{NodeID: 2}, false},
 		"a former member's Pod frees quota":   {quiet(), CreateMemberPod{NodeID: 0}, QuotaExceeded, DeletePod{NodeID: 1005}, true},
 		"a member's Secret was rejected":      {quiet(), WriteSecrets{Required: true}, Rejected, evict, false},
 		"a user's Secret was rejected":        {quiet(), WriteSecrets{}, Rejected, evict, true},
