@@ -29,10 +29,13 @@ import (
 )
 
 // answering returns a reconciler whose API server gives the same response to every request.
-func answering(t *testing.T, code int, body string) *MetadataQuorumReconciler {
+func answering(t *testing.T, code int, retryAfter, body string) *MetadataQuorumReconciler {
 	t.Helper()
 	return servedBy(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
+		if retryAfter != "" {
+			w.Header().Set("Retry-After", retryAfter)
+		}
 		w.WriteHeader(code)
 		fmt.Fprint(w, body)
 	})
@@ -48,7 +51,7 @@ func servedBy(t *testing.T, handler http.HandlerFunc) *MetadataQuorumReconciler 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &MetadataQuorumReconciler{Client: cl}
+	return &MetadataQuorumReconciler{Client: cl, APIReader: cl}
 }
 
 func problemStatus(code int, reason, message string) string {
@@ -57,19 +60,17 @@ func problemStatus(code int, reason, message string) string {
 
 // A busy API server asks the client to retry in ten seconds, and client-go would do so. By then the
 // view that the deletion is based on is stale.
-func TestADeletionIsSentOnce(t *testing.T) {
-	var requests atomic.Int32
-	r := servedBy(t, func(w http.ResponseWriter, _ *http.Request) {
-		requests.Add(1)
-		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Retry-After", "10")
-		w.WriteHeader(http.StatusTooManyRequests)
-		fmt.Fprint(w, problemStatus(429, "TooManyRequests", "still being processed"))
-	})
-	r.Now = func() time.Time { return passTime }
-	err := r.attempt(t.Context(), appending(passTime, 1), plan.DeletePod{Pod: "q-0", UID: "u"})
-	if resultOf(err) != plan.Failed || requests.Load() != 1 {
-		t.Errorf("%d requests ended with %v, want one that fails", requests.Load(), err)
+func TestDisruptiveActionIsCancelledWhenTheViewIsStale(t *testing.T) {
+	r := answering(t, http.StatusTooManyRequests, "10", problemStatus(429, "TooManyRequests", "still being processed"))
+	s := &scope{mq: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}}
+	s.obs.View = &plan.View{At: time.Now().Add(300*time.Millisecond - plan.MaxViewAge)}
+	began := time.Now()
+	err := r.act(t.Context(), s, plan.Step{Message: "replacing voter 0", Actions: []plan.Action{plan.DeletePod{Pod: "q-0", UID: "u"}}})
+	if took := time.Since(began); took > 5*time.Second {
+		t.Errorf("the deletion went on for %v", took)
+	}
+	if err == nil || ignoreRefusal(err) != nil || !strings.Contains(err.Error(), v1alpha1.ReasonViewStale) {
+		t.Errorf("got %v, want that what was seen is too old", err)
 	}
 }
 
@@ -141,7 +142,7 @@ func TestTransientRejectionsDoNotBlameTheTemplate(t *testing.T) {
 		`pods "q-0" is forbidden: maximum memory usage per Container is 128Mi, but limit is 512Mi`:                   v1alpha1.ReasonInvalidTemplate,
 		`pods "q-0" is forbidden: failed quota: tight: must specify limits.cpu for: quorum`:                          v1alpha1.ReasonInvalidTemplate,
 	} {
-		r := answering(t, http.StatusForbidden, problemStatus(403, "Forbidden", message))
+		r := answering(t, http.StatusForbidden, "", problemStatus(403, "Forbidden", message))
 		err := r.create(t.Context(), &v1alpha1.MetadataQuorum{}, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q-0"}})
 		if err == nil || !strings.HasPrefix(err.Error(), want+": ") || !strings.Contains(err.Error(), message) {
 			t.Errorf("%s: got %v, want %s", message, err, want)
@@ -299,7 +300,7 @@ func TestQuotaIsRememberedByReason(t *testing.T) {
 }
 
 func TestASecondPDBIsReportedWithTheNameOfOurs(t *testing.T) {
-	r := answering(t, http.StatusInternalServerError, problemStatus(500, "InternalError", "This pod has more than one PodDisruptionBudget"))
+	r := answering(t, http.StatusInternalServerError, "", problemStatus(500, "InternalError", "This pod has more than one PodDisruptionBudget"))
 	err := r.evict(t.Context(), scopeWithRevision(t).mq, plan.EvictPod{Pod: "q-0", UID: "u"})
 	if !isRefusal(err) || !strings.Contains(err.Error(), "besides q-voters") {
 		t.Errorf("got %v, want a refusal that names q-voters", err)

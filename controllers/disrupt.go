@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -43,72 +44,92 @@ func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a pla
 	return err
 }
 
-// disrupt executes a disruptive action.
-//
-// A request to the leader is cancelled when the view becomes stale. A request that stops a Pod needs a
-// fresh view only to be sent, because a webhook may hold it for longer than any view lasts. It is sent
-// once; see eviction.go.
+// disrupt executes a disruptive action. It sends the request only on a fresh view.
 func (r *MetadataQuorumReconciler) disrupt(ctx context.Context, s *scope, a plan.Action) error {
-	freshFor := func() time.Duration { return plan.MaxViewAge - r.now().Sub(s.polledAt()) }
-	if freshFor() <= 0 && len(s.step.Actions) > 1 { // the earlier actions may be as slow in every retry
-		if err := r.confirm(ctx, s, a); err != nil {
-			return err
-		}
+	freshFor := r.freshFor(s)
+	if freshFor <= 0 && len(s.step.Actions) > 1 { // the earlier actions may be as slow in every retry
+		freshFor = r.confirm(ctx, s, a)
 	}
-	timeout, timedOut := freshFor(), s.staleView(a)
-	if timeout <= 0 {
-		return timedOut
+	if freshFor <= 0 {
+		return s.staleView(a)
 	}
 
+	timedOut := slowAdmission("the request to " + plan.Describe(s.mq.Name, a))
 	switch a.(type) {
-	case plan.EvictPod:
+	case plan.EvictPod: // the PDB guards it, and it must not be cancelled; see eviction.go
 		//nolint:forbidigo // the deadline of a context is on the real clock
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < evictionTimeout {
 			return &refusal{
 				Reason: v1alpha1.ReasonViewStale, unanswered: true,
-				Message: fmt.Sprintf("the reconcile has too little time left to %s; retrying", plan.Describe(s.mq.Name, a)),
+				Message: fmt.Sprintf("the reconcile has too little time left to %s; retrying. %s", plan.Describe(s.mq.Name, a), findWebhook),
 			}
 		}
-		timeout = evictionTimeout
-		timedOut = slowAdmission("the request to " + plan.Describe(s.mq.Name, a))
-	case plan.DeletePod, plan.StopMembers:
-		timeout = admissionTimeout
-		timedOut = slowAdmission("the request to " + plan.Describe(s.mq.Name, a))
-	default:
-	}
+		return r.executeWithin(ctx, s, a, evictionTimeout, timedOut)
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	case plan.DeletePod, plan.StopMembers: // a webhook may hold it for longer than one view lasts
+		ctx, cancel := context.WithCancelCause(ctx)
+		var watchdog sync.WaitGroup
+		defer watchdog.Wait()
+		defer cancel(nil)
+		watchdog.Go(func() {
+			r.keepConfirming(ctx, s, a, freshFor)
+			cancel(s.staleView(a))
+		})
+		return r.executeWithin(ctx, s, a, admissionTimeout, timedOut)
+
+	default:
+		return r.executeWithin(ctx, s, a, freshFor, s.staleView(a))
+	}
+}
+
+func (r *MetadataQuorumReconciler) freshFor(s *scope) time.Duration {
+	return plan.MaxViewAge - r.now().Sub(s.polledAt())
+}
+
+// executeWithin returns the cause of the cancellation, if that ends the action.
+func (r *MetadataQuorumReconciler) executeWithin(ctx context.Context, s *scope, a plan.Action, timeout time.Duration, timedOut error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timedOut)
 	defer cancel()
 	err := r.execute(ctx, s, a)
-	if err != nil && !isRefusal(err) && ctx.Err() != nil {
-		return timedOut
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	return err
 }
 
-// confirm observes the quorum again. It renews the view if the planner still wants the action, and
-// needs nothing before it that this step has not attempted.
-func (r *MetadataQuorumReconciler) confirm(ctx context.Context, s *scope, a plan.Action) error {
-	mq := &v1alpha1.MetadataQuorum{}
-	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(s.mq), mq); err != nil {
-		return fmt.Errorf("get MetadataQuorum again: %w", err)
+// keepConfirming renews the view whenever it becomes stale. It returns once that fails, or ctx ends.
+func (r *MetadataQuorumReconciler) keepConfirming(ctx context.Context, s *scope, a plan.Action, freshFor time.Duration) {
+	for freshFor > 0 {
+		fresh, cancel := context.WithTimeout(ctx, freshFor)
+		<-fresh.Done()
+		cancel()
+		if ctx.Err() != nil {
+			return
+		}
+		freshFor = r.confirm(ctx, s, a)
 	}
-	if mq.UID != s.mq.UID || mq.Generation != s.mq.Generation {
-		return s.staleView(a)
-	}
+}
 
+// confirm observes the quorum again, and returns how long that view stays fresh. It returns 0 unless
+// the planner still wants the action, and needs nothing before it that this step has not attempted.
+// If a read fails, the next reconcile reports that.
+func (r *MetadataQuorumReconciler) confirm(ctx context.Context, s *scope, a plan.Action) time.Duration {
+	mq := &v1alpha1.MetadataQuorum{}
+	err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(s.mq), mq)
+	if err != nil || mq.UID != s.mq.UID || mq.Generation != s.mq.Generation {
+		return 0
+	}
 	fresh, err := r.observe(ctx, s.mq, false)
 	if err != nil {
-		return fmt.Errorf("observe again: %w", err)
+		return 0
 	}
+
 	wanted := plan.Next(fresh.obs).Actions
 	isNew := func(action plan.Action) bool { return !containsAction(s.step.Actions, action) }
 	if !containsAction(wanted, a) || slices.ContainsFunc(wanted, isNew) {
-		return s.staleView(a)
+		return 0
 	}
-
-	s.confirmedAt = fresh.polledAt()
-	return nil
+	return r.freshFor(fresh)
 }
 
 func containsAction(actions []plan.Action, a plan.Action) bool {
@@ -122,10 +143,8 @@ func (s *scope) staleView(a plan.Action) error {
 	}
 }
 
+const findWebhook = "To look for a slow admission webhook, run: kubectl get mutatingwebhookconfigurations,validatingwebhookconfigurations"
+
 func slowAdmission(request string) error {
-	return &refusal{
-		Reason: v1alpha1.ReasonRefusedForNow, unanswered: true,
-		Message: request + " timed out; retrying. Look for a slow admission webhook for Pods: " +
-			"kubectl get mutatingwebhookconfigurations,validatingwebhookconfigurations",
-	}
+	return &refusal{Reason: v1alpha1.ReasonRefusedForNow, unanswered: true, Message: request + " timed out; retrying. " + findWebhook}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"path"
 	"strings"
 	"time"
 
@@ -26,8 +25,8 @@ import (
 // evictionTimeout limits that wait. The API server itself retries conflicts on the PDB for up to ten seconds.
 const evictionTimeout = 30 * time.Second
 
-// WithoutEvictionRetries returns a copy of a configuration whose clients send the eviction or deletion of a Pod
-// only once. client-go would repeat it after the delay in a Retry-After header, when the view that it is based on is stale.
+// WithoutEvictionRetries returns a copy of a configuration whose clients send an eviction only once. client-go would
+// repeat it after the delay in a Retry-After header, when the view that it is based on is stale.
 func WithoutEvictionRetries(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return singleEviction{next: next} })
@@ -38,9 +37,7 @@ type singleEviction struct{ next http.RoundTripper }
 
 func (t singleEviction) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := t.next.RoundTrip(request)
-	evicts := request.Method == http.MethodPost && strings.HasSuffix(request.URL.Path, "/eviction")
-	deletesPod := request.Method == http.MethodDelete && strings.HasSuffix(path.Dir(request.URL.Path), "/pods")
-	if err == nil && (evicts || deletesPod) {
+	if err == nil && request.Method == http.MethodPost && strings.HasSuffix(request.URL.Path, "/eviction") {
 		response.Header.Del("Retry-After")
 	}
 	return response, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -119,10 +120,13 @@ func (r *MetadataQuorumReconciler) writeSeal(ctx context.Context, mq *v1alpha1.M
 
 // stopMembers deletes the Pods directly. The PDB would not allow evicting a majority.
 func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.StopMembers) error {
-	var errs []error
-	for _, p := range a.Pods {
-		errs = append(errs, r.delete(ctx, podOf(mq, p.Name), p.UID))
+	errs := make([]error, len(a.Pods))
+	var requests sync.WaitGroup // so that a slow webhook delays the hibernation only once
+	for i, p := range a.Pods {
+		requests.Go(func() { errs[i] = r.delete(ctx, podOf(mq, p.Name), p.UID) })
 	}
+	requests.Wait()
+
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}

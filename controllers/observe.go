@@ -76,16 +76,11 @@ type scope struct {
 	handoffRequested bool
 	// step is the step that is being executed.
 	step plan.Step
-	// confirmedAt is when a second poll has confirmed the step's disruptive action, or zero.
-	confirmedAt time.Time
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
 // the observation.
 func (s *scope) polledAt() time.Time {
-	if !s.confirmedAt.IsZero() {
-		return s.confirmedAt
-	}
 	if s.obs.View == nil {
 		return s.obs.Now
 	}

@@ -18,7 +18,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/controllers/plan"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -86,18 +85,18 @@ var _ = Describe("Admission", long, func() {
 		eventuallyEvents(ctx, mq, "MemberRestarting").Should(ContainElement(ContainSubstring("deleted to restart it (it has revision")))
 	}, SpecTimeout(3*time.Minute))
 
-	It("restarts no voter if its PVC was deleted during a slow dry run", func(ctx SpecContext) {
+	DescribeTable("restarts no voter whose PVC is deleted while a webhook holds", func(ctx SpecContext, held admissionv1.Operation) {
 		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "before")
 		claims := claimsOf(ctx, mq)
 		var deleted atomic.Bool
-		startWebhook(ctx, mq.Namespace, "pods", func(_ context.Context, r *admissionv1.AdmissionRequest) bool {
-			if *r.DryRun && !deleted.Swap(true) {
+		startWebhook(ctx, mq.Namespace, "pods", func(request context.Context, r *admissionv1.AdmissionRequest) bool {
+			if r.Operation == held && !deleted.Swap(true) {
 				for _, claim := range claims {
 					Expect(c.Delete(ctx, &claim)).To(Succeed())
 				}
-				time.Sleep(plan.MaxViewAge)
+				<-request.Done()
 			}
 			return true
 		})
@@ -106,7 +105,10 @@ var _ = Describe("Admission", long, func() {
 		expectRolled(ctx, mq, imageB)
 		Expect(deleted.Load()).To(BeTrue())
 		Expect(readAll(ctx, mq, "before")).To(ContainElement("before"))
-	}, SpecTimeout(3*time.Minute))
+	},
+		Entry("the dry run", admissionv1.Create, SpecTimeout(3*time.Minute)),
+		Entry("the deletion", admissionv1.Delete, SpecTimeout(3*time.Minute)),
+	)
 
 	It("only warns of a policy that rejects a closed PDB", func(ctx SpecContext) {
 		ns := newNamespace(ctx)

@@ -99,7 +99,8 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 			return err
 		},
 		Delete: func(ctx context.Context, w client.WithWatch, obj client.Object, opts ...client.DeleteOption) error {
-			ctx, resume := suspendDeadline(ctx)
+			request := ctx
+			ctx = context.WithoutCancel(ctx) // the checks must finish
 			o.checkOwner(ctx, "delete", obj)
 			if pod, ok := obj.(*corev1.Pod); ok {
 				options := (&client.DeleteOptions{}).ApplyOptions(opts)
@@ -108,9 +109,7 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 				}
 				o.checkRemoval(ctx, pod)
 			}
-			ctx, cancel := resume()
-			defer cancel()
-			return o.wrote(w.Delete(ctx, obj, opts...))
+			return o.wrote(w.Delete(request, obj, opts...))
 		},
 		Update: func(ctx context.Context, w client.WithWatch, obj client.Object, opts ...client.UpdateOption) error {
 			o.checkChange(ctx, "update", obj)
@@ -134,7 +133,8 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 			return errors.New("refused by the oracle")
 		},
 		SubResourceCreate: func(ctx context.Context, w client.Client, sub string, obj, body client.Object, opts ...client.SubResourceCreateOption) error {
-			ctx, resume := suspendDeadline(ctx)
+			request := ctx
+			ctx = context.WithoutCancel(ctx) // the checks must finish
 			if e, ok := body.(*policyv1.Eviction); ok {
 				if e.DeleteOptions == nil || e.DeleteOptions.Preconditions == nil || e.DeleteOptions.Preconditions.UID == nil {
 					o.violated("eviction of Pod %s has no UID precondition", obj.GetName())
@@ -142,9 +142,7 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 				o.checkOwner(ctx, "evict", obj)
 				o.checkRemoval(ctx, obj.(*corev1.Pod))
 			}
-			ctx, cancel := resume()
-			defer cancel()
-			return o.wrote(w.SubResource(sub).Create(ctx, obj, body, opts...))
+			return o.wrote(w.SubResource(sub).Create(request, obj, body, opts...))
 		},
 		SubResourceUpdate: func(ctx context.Context, w client.Client, sub string, obj client.Object, opts ...client.SubResourceUpdateOption) error {
 			return o.wrote(w.SubResource(sub).Update(ctx, obj, opts...))
@@ -153,20 +151,6 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 			return o.wrote(w.SubResource(sub).Patch(ctx, obj, patch, opts...))
 		},
 	})
-}
-
-// suspendDeadline suspends a call's deadline while the oracle runs its checks, so that they do not use up
-// the operator's time.
-func suspendDeadline(ctx context.Context) (free context.Context, resume func() (context.Context, context.CancelFunc)) {
-	free = context.WithoutCancel(ctx)
-	deadline, limited := ctx.Deadline()
-	left := time.Until(deadline)
-	return free, func() (context.Context, context.CancelFunc) {
-		if !limited {
-			return ctx, func() {}
-		}
-		return context.WithTimeout(free, left)
-	}
 }
 
 func (o *oracle) podSpec(ctx context.Context, obj client.Object) *corev1.PodSpec {
