@@ -256,37 +256,7 @@ fuzz: ## Run every fuzz target for FUZZTIME=30s
 bench: ## Run the benchmarks of the quorum
 	go test ./quorum/... -run '^$$' -bench . -benchmem -count=$(or $(COUNT),6)
 
-ROUNDS ?= 3
-SYSTEMS ?= floor,hashicorp,etcd,ours,tls,bare
 BUILD_ETCD = go build -C hack/bench -tags=etcd -o ../../bin/bench-etcd ./etcd
-# $(call side-by-side,SCENARIOS,SYSTEMS). etcd and NATS take minutes to compile, so they are built only if SYSTEMS includes them.
-define side-by-side
-@mkdir -p dist
-go build -o bin/quorum ./quorum
-go build -C hack/bench -tags=$(findstring etcd,$2),$(findstring nats,$2) -o ../../bin/bench .
-$(if $(findstring etcd,$2),$(BUILD_ETCD))
-$(if $(findstring nats,$2),go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2)
-bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
-endef
-
-.PHONY: bench-peers
-bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
-	$(call side-by-side,peers,$(SYSTEMS))
-
-# The benchmark's readers, with the client of 0.5.0 from the history.
-bin/bench-fleet-0.5.0: $(wildcard hack/bench/fleet/*.go)
-	rm -rf dist/fleet-0.5.0 && mkdir -p dist/fleet-0.5.0
-	git archive 29a8f32 go.mod go.sum quorum | tar -x -C dist/fleet-0.5.0
-	cp -r hack/bench/fleet dist/fleet-0.5.0
-	go build -C dist/fleet-0.5.0 -o ../../$@ ./fleet
-	rm -rf dist/fleet-0.5.0
-
-READER_SCENARIOS = fanout,shared,start,restart
-.PHONY: bench-readers
-bench-readers: SYSTEMS = etcd,nats,ours
-bench-readers: bin/bench-fleet-0.5.0 ## Compare 10 to 5,000 readers, also during restarts, with etcd and NATS; SYSTEMS=ours skips those
-	go build -C hack/bench -tags=$(findstring etcd,$(SYSTEMS)) -o ../../bin/bench-fleet ./fleet
-	$(call side-by-side,$(READER_SCENARIOS),$(SYSTEMS))
 
 .PHONY: bench-programs
 bench-programs: ## Build the programs that make bench-release runs
@@ -297,17 +267,12 @@ bench-programs: ## Build the programs that make bench-release runs
 	go build -C hack/bench -o ../../bin/bench-nats github.com/nats-io/nats-server/v2
 
 .PHONY: bench-release
-bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=45 (root)
+bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into hack/bench/results, in at most MINUTES=90 (root)
 	@hack/bench/release
 
-.PHONY: bench-scans
-bench-scans: ## Measure one team's writes while other prefixes are loaded beside 100 MB of plain or compressed keys
-	$(call side-by-side,scans,ours)
-
-.PHONY: bench-growth
-bench-growth: SYSTEMS = etcd,ours
-bench-growth: ## Measure the cost of readers, of 1, 10 and 100 times the keys, bytes, members, clients and groups, and of a limited link (root)
-	$(call side-by-side,growth,$(SYSTEMS))
+.PHONY: bench-readers
+bench-readers: ## Run only the scenarios of bench-release with many readers, into dist/bench-readers.txt (root)
+	@$(MAKE) --no-print-directory bench-release ONLY='(fanout|shared|start|restart)=.*' RESULTS=dist/$@.txt
 
 ON_PODS = $(SELECTED) go test -tags=e2e -vet=off -count=1 -timeout=0 -v ./hack/pods
 .PHONY: bench-files

@@ -12,18 +12,9 @@ import (
 	"sync"
 )
 
-// protocol is the part of a bare client that depends on the system. Every message is length-prefixed,
-// and a response begins with the id of its request.
-type protocol interface {
-	// request writes a message and its length into the empty buffer.
-	request(buffer []byte, id uint32, b batch) []byte
-	// outcome decodes the part of a response after the id.
-	outcome(answer []byte) error
-}
-
-// bareClient sends each append at once as one request, on one connection. After an error it tries the next voter.
+// bareClient sends each append at once as one request, on one connection. It is for the systems
+// without a client protocol. Every message has a length and an id, and a request then has the values.
 type bareClient struct {
-	protocol  protocol
 	addresses []string
 	receiving sync.WaitGroup
 
@@ -73,7 +64,7 @@ func (c *bareClient) send(ctx context.Context, b batch, answer chan error) (*lin
 	}
 	c.lastID++
 	c.link.waiting.Store(c.lastID, answer)
-	c.buffer = c.protocol.request(c.buffer[:0], c.lastID, b)
+	c.buffer = appendFrame(c.buffer[:0], c.lastID, b.data)
 	_, err := c.link.Write(c.buffer)
 	return c.link, err
 }
@@ -82,7 +73,7 @@ func (c *bareClient) receive(l *link) {
 	in := bufio.NewReader(l)
 	for frame, err := readFrame(in, nil); err == nil; frame, err = readFrame(in, frame) {
 		if answer, found := l.waiting.LoadAndDelete(binary.BigEndian.Uint32(frame)); found {
-			answer.(chan error) <- c.protocol.outcome(frame[4:])
+			answer.(chan error) <- outcome(frame[4:])
 		}
 	}
 	_ = l.Close()
@@ -118,15 +109,8 @@ func readFrame(in *bufio.Reader, buffer []byte) ([]byte, error) {
 	return buffer, err
 }
 
-// plainProtocol is for systems without a client protocol. After the id, a request has the values, and
-// a response has an error text or nothing.
-type plainProtocol struct{}
-
-func (plainProtocol) request(buffer []byte, id uint32, b batch) []byte {
-	return appendFrame(buffer, id, b.data)
-}
-
-func (plainProtocol) outcome(answer []byte) error {
+// outcome decodes the part of a response after the id, which is an error text or nothing.
+func outcome(answer []byte) error {
 	if len(answer) > 0 {
 		return errors.New(string(answer))
 	}

@@ -32,13 +32,6 @@ type elective interface {
 	handOver(ctx context.Context, c *cluster, leader, successor *member) error
 }
 
-// joinable is a system that takes observers.
-type joinable interface {
-	admit(ctx context.Context, leader, observer *member) error
-	// snapshot returns once a snapshot has replaced the start of the leader's log.
-	snapshot(ctx context.Context, c *cluster, leader *member) error
-}
-
 // state is the status that a member reports.
 type state struct {
 	Leads     bool
@@ -142,16 +135,13 @@ func (c *cluster) up(ctx context.Context, properties ...string) (*member, error)
 }
 
 // addObservers returns once they have caught up.
-func (c *cluster) addObservers(ctx context.Context, leader *member, n int) error {
+func (c *cluster) addObservers(ctx context.Context, n int) error {
 	for range n {
 		m, err := c.newMember(ctx)
 		if err != nil {
 			return err
 		}
 		if err := c.start(ctx, m); err != nil {
-			return err
-		}
-		if err := c.system.(joinable).admit(ctx, leader, m); err != nil {
 			return err
 		}
 	}
@@ -274,6 +264,15 @@ func (c *cluster) after(m *member, n int) *member { return c.members[(m.ID+n)%vo
 // clientAddresses returns the voters' client addresses, the leader's first.
 func (c *cluster) clientAddresses(leader *member) []string {
 	return []string{leader.Client, c.after(leader, 1).Client, c.after(leader, 2).Client}
+}
+
+// bootstrap returns the addresses that a writer of any system gets. Without faults that is only the
+// leader's, because a follower of etcd would have to forward each write.
+func (c *cluster) bootstrap(leader *member, w workload) []string {
+	if w.faults {
+		return c.clientAddresses(leader)
+	}
+	return []string{leader.Client}
 }
 
 func (c *cluster) close() error {

@@ -20,11 +20,10 @@ const memberCommand = "member"
 
 // assignment is the one argument of that command.
 type assignment struct {
-	Kind    kind
-	Self    *member
-	Voters  []*member
-	Restart bool
-	Batch   int
+	Kind   kind
+	Self   *member
+	Voters []*member
+	Batch  int
 }
 
 func (a assignment) command() ([]string, error) {
@@ -56,8 +55,8 @@ func (embedded) state(ctx context.Context, m *member) (s state, err error) {
 	return s, err
 }
 
-func (embedded) connect(c *cluster, leader *member, _ workload) (client, error) { //nolint:unparam // as system wants it
-	return &bareClient{protocol: plainProtocol{}, addresses: c.clientAddresses(leader)}, nil
+func (embedded) connect(c *cluster, leader *member, w workload) (client, error) { //nolint:unparam // as system wants it
+	return &bareClient{addresses: c.bootstrap(leader, w)}, nil
 }
 
 // ask sends an HTTP request, and decodes the response if the caller wants it.
@@ -93,7 +92,7 @@ type proposer func(data []byte, done func(error))
 // inFlightMax exceeds the number of appends that any scenario has in flight.
 const inFlightMax = 1024
 
-// serveClients serves plainProtocol.
+// serveClients serves the requests of bareClient.
 func serveClients(l net.Listener, propose proposer) error {
 	for {
 		conn, err := l.Accept()

@@ -91,16 +91,12 @@ func (e etcd) handOver(ctx context.Context, _ *cluster, leader, successor *membe
 }
 
 func (e etcd) connect(c *cluster, leader *member, w workload) (client, error) {
-	endpoints := []string{leader.Client} // a follower would have to forward each put
-	if w.faults {
-		endpoints = c.clientAddresses(leader)
-	}
 	// With gRPC's default backoff of a second, the client would still avoid the first member of a rolling
 	// restart when the last one stops.
 	eager := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: retryBackoff, Multiplier: 2, MaxDelay: faultAttemptMax}, MinConnectTimeout: 20 * time.Second,
 	})
-	config := clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager}}
+	config := clientv3.Config{Endpoints: c.bootstrap(leader, w), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager}}
 	if e.tls {
 		user, err := quorumclient.Load(adminProperties(c))
 		if err != nil {

@@ -22,15 +22,6 @@ func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (keyValue
 	return &etcdStore{etcdClient: connected.(etcdClient), last: map[string]*mvccpb.KeyValue{}}, nil
 }
 
-func (e etcd) getOnce(ctx context.Context, c *cluster, leader *member, key string) ([]byte, error) {
-	s, err := e.openStore(ctx, c, leader)
-	if err != nil {
-		return nil, err
-	}
-	defer s.close()
-	return s.get(ctx, key)
-}
-
 func (e etcd) loadAll(ctx context.Context, c *cluster, leader *member) (int, error) {
 	connected, err := e.connect(c, leader, workload{})
 	if err != nil {

@@ -2,16 +2,14 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"math"
 	"os"
 	"time"
 )
 
 var (
-	idleMembers = unit{"idle-members-millicores", "all members without writes, millicores"}
-	idleClients = unit{"idle-clients-millicores", "all readers without writes, millicores"}
+	idleMembers = unit("idle-members-millicores")
+	idleClients = unit("idle-clients-millicores")
 )
 
 // watchable is a system with readers that follow all writes.
@@ -20,39 +18,11 @@ type watchable interface {
 	watch(ctx context.Context, c *cluster, leader *member) (reading, error)
 }
 
-func (q quorum) watch(ctx context.Context, c *cluster, leader *member) (reading, error) {
+func (q quorum) watch(_ context.Context, c *cluster, leader *member) (reading, error) {
 	if q.tables {
 		return q.watchPrefixes(c, leader, 1, &traffic{}), nil
 	}
-	s, err := q.state(ctx, leader)
-	if q.bare {
-		return fetching(c, leader, s.Committed, math.MaxInt64), err
-	}
-	return consuming(leader), err
-}
-
-// fanoutScenarios measure many readers and one slow writer, on default limits.
-func fanoutScenarios() []scenario {
-	belowEtcd := atMost(1, cell{entrant: string(etcdKind)})
-	point := func(readers, perSecond int, leader, perReader, eachCPU []goal) scenario {
-		return scenario{
-			fmt.Sprintf("fanout=%d", readers), fmt.Sprintf("%d readers, %d writes/s", readers, perSecond),
-			[]kind{etcdKind, natsKind, oursKind, tablesKind, bareKind},
-			fanout(readers, perSecond),
-			[]row{
-				show(deliveryP50, belowEtcd), show(deliveryP99, belowEtcd), show(deliveryAll), show(p99), show(leaderCPU, leader...),
-				show(readerCPU, eachCPU...), show(cpu), show(clientCPU), show(memory), show(observerMemory), show(readerMemory, perReader...),
-				show(idleMembers), show(idleClients),
-			},
-		}
-	}
-	small, cheap := []goal{atMost(64, cell{})}, []goal{atMost(40, cell{})}
-	return []scenario{
-		point(10, 10, nil, nil, nil),
-		point(100, 10, nil, nil, nil),
-		point(1000, 10, []goal{atMost(1.2, cell{scenario: "fanout=10"})}, small, cheap),
-		point(5000, 1, nil, small, nil),
-	}
+	return consuming(leader), nil
 }
 
 // fanout uses two observers, only for ours. The watchers of etcd and NATS are spread over their three members.

@@ -7,8 +7,6 @@ import (
 	"math"
 	"net/http"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,22 +20,7 @@ type hashicorp struct {
 }
 
 func (h hashicorp) command(_ context.Context, c *cluster, m *member) ([]string, error) {
-	return assignment{Kind: hashicorpKind, Self: m, Voters: c.members[:voters], Restart: m.process != nil, Batch: h.batch}.command()
-}
-
-func (hashicorp) handOver(ctx context.Context, _ *cluster, leader, _ *member) error {
-	return ask(ctx, http.MethodPost, leader.Admin+"/handoff", "", nil)
-}
-
-func (h hashicorp) admit(ctx context.Context, leader, observer *member) error {
-	if err := h.awaitStart(ctx, observer); err != nil { // or the leader would back off
-		return err
-	}
-	return ask(ctx, http.MethodPost, leader.Admin+"/observers/"+observer.Peer, "", nil)
-}
-
-func (hashicorp) snapshot(ctx context.Context, _ *cluster, leader *member) error {
-	return ask(ctx, http.MethodPost, leader.Admin+"/snapshot", "", nil)
+	return assignment{Kind: hashicorpKind, Self: m, Voters: c.members[:voters], Batch: h.batch}.command()
 }
 
 func (h hashicorp) awaitStart(ctx context.Context, m *member) error {
@@ -45,8 +28,6 @@ func (h hashicorp) awaitStart(ctx context.Context, m *member) error {
 }
 
 func runHashicorp(ctx context.Context, a assignment) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
-	defer stop()
 	l, err := listen(ctx, a.Self.Client)
 	if err != nil {
 		return err
@@ -59,36 +40,28 @@ func runHashicorp(ctx context.Context, a assignment) error {
 	if err != nil {
 		return err
 	}
-	if a.Self.ID == 0 && !a.Restart {
+	if a.Self.ID == 0 {
 		if err := bootstrapHashicorp(ctx, a, node, transport); err != nil {
 			return err
 		}
 	}
 	ended := make(chan error)
 	go func() {
-		ended <- serveAdmin(a.Self, hashicorpRoutes(node), func() state {
+		ended <- serveAdmin(a.Self, http.NewServeMux(), func() state {
 			return state{Leads: node.State() == raft.Leader && node.AppliedIndex() > 0, Committed: int64(node.AppliedIndex())}
 		})
 	}()
 	go func() {
 		ended <- serveClients(l, func(data []byte, done func(error)) { go func() { done(node.Apply(data, 0).Error()) }() })
 	}()
-	select {
-	case err := <-ended:
-		return err
-	case <-ctx.Done():
-	}
-	if node.State() == raft.Leader {
-		err = node.LeadershipTransfer().Error()
-	}
-	return errors.Join(err, node.Shutdown().Error())
+	return <-ended
 }
 
 func openHashicorp(a assignment, transport raft.Transport) (*raft.Raft, error) {
 	config := raft.DefaultConfig()
 	config.LocalID, config.LogLevel = raft.ServerID(a.Self.Peer), "warn"
 	config.BatchApplyCh, config.MaxAppendEntries = true, a.Batch
-	config.SnapshotThreshold, config.TrailingLogs = math.MaxInt64, 1 // a snapshot only when asked, and then in place of the log
+	config.SnapshotThreshold = math.MaxInt64
 	log, err := wal.Open(a.Self.Dir)
 	if err != nil {
 		return nil, err
@@ -121,22 +94,6 @@ func bootstrapHashicorp(ctx context.Context, a assignment, node *raft.Raft, tran
 	}
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	return transport.TimeoutNow(servers[0].ID, servers[0].Address, request, &raft.TimeoutNowResponse{})
-}
-
-func hashicorpRoutes(node *raft.Raft) *http.ServeMux {
-	answer := func(w http.ResponseWriter, f raft.Future) {
-		if err := f.Error(); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
-	}
-	routes := http.NewServeMux()
-	routes.HandleFunc("POST /handoff", func(w http.ResponseWriter, _ *http.Request) { answer(w, node.LeadershipTransfer()) })
-	routes.HandleFunc("POST /snapshot", func(w http.ResponseWriter, _ *http.Request) { answer(w, node.Snapshot()) })
-	routes.HandleFunc("POST /observers/{peer}", func(w http.ResponseWriter, r *http.Request) {
-		peer := r.PathValue("peer")
-		answer(w, node.AddNonvoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0))
-	})
-	return routes
 }
 
 // byteCount is the cheapest state machine whose snapshot is as large as its values.

@@ -23,54 +23,33 @@ const (
 	linkMbit    = 20
 	setUpMbit   = 10_000 // while members copy data that is not measured
 	smallPause  = 20 * time.Millisecond
-	joinedBatch = 4 // large values in the log that joining observers copy
+	aloneWrites = 4 // large writes that are timed before any reader starts
 )
 
 var (
-	aloneTime    = unit{"alone-ms", "large write alone, ms"}
-	largeTime    = unit{"large-ms", "large write, ms"}
-	secondAlone  = unit{"second-alone-ms", "second large write alone, ms"}
-	secondTime   = unit{"second-ms", "second large write, ms"}
-	smallAllowed = unit{"small-allowed-ms", "2 × idle p99 + the link's queue, ms"}
-	smallP99     = unit{"small-p99-ms", "small writes' p99, ms"}
-	allElections = unit{"all-elections", "elections"}
-	copies       = unit{"copies", "copies sent per receiver"}
-	wireTime     = unit{"wire-ms", "bytes ÷ bandwidth, ms"}
-	arrivalTime  = unit{"arrival-ms", "all receivers have all, ms"}
+	aloneTime    = unit("alone-ms")
+	largeTime    = unit("large-ms")
+	secondAlone  = unit("second-alone-ms")
+	secondTime   = unit("second-ms")
+	smallAllowed = unit("small-allowed-ms")
+	smallP99     = unit("small-p99-ms")
+	allElections = unit("all-elections")
+	copies       = unit("copies")
+	wireTime     = unit("wire-ms")
+	arrivalTime  = unit("arrival-ms")
 )
 
 func linkScenarios() []scenario {
-	alone, etcd := cell{unit: aloneTime}, cell{entrant: string(etcdKind)}
-	counts := []row{show(allElections, atMost(0, cell{})), show(copies, atMost(1.1, cell{})), show(aloneTime)}
-	observers := slices.Concat(counts, []row{show(largeTime, atMost(1.1, alone)), show(wireTime), show(arrivalTime)})
-	tables := slices.Concat(counts, []row{
-		show(largeTime, atMost(1.5, alone), atMost(1, etcd)),
-		show(secondAlone), show(secondTime, atMost(1.5, cell{unit: secondAlone}), atMost(1, etcd)),
-		show(smallAllowed), show(smallP99, atMost(1, cell{unit: smallAllowed})), show(wireTime), show(arrivalTime),
-	})
-	joiners := slices.Concat(counts, []row{show(largeTime), show(wireTime), show(arrivalTime, atMost(1.25, cell{unit: wireTime}))})
-	both := []kind{etcdKind, oursKind}
-	free := []row{show(allElections, atMost(0, cell{})), show(arrivalTime)}
+	free := func(tables, bytes int, line netlab.Line) measurement {
+		return onLink(setUpMbit, freeFanOut{tables: tables, bytes: bytes, line: line}.measure)
+	}
 	return []scenario{
-		{
-			"link=near100", "100 KiB to 100 Tables 10 ms away", both,
-			onLink(setUpMbit, freeFanOut{tables: 100, bytes: 100 << 10, line: netlab.Line{RoundTrip: 10 * time.Millisecond}}.measure), free,
-		},
-		{
-			"link=far150", "100 KiB to 150 Tables 40 ms away", both,
-			onLink(setUpMbit, freeFanOut{tables: 150, bytes: 100 << 10, line: netlab.Line{RoundTrip: 40 * time.Millisecond}}.measure), free,
-		},
-		{
-			"link=slow80", "500 KiB to 80 Tables at 5 Mbit/s", both,
-			onLink(setUpMbit, freeFanOut{tables: 80, bytes: 500 << 10, line: netlab.Line{ConnectionMbit: 5}}.measure), free,
-		},
-		{"link=observers10", "10 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(10)), observers},
-		{"link=observers30", "30 observers, 20 Mbit/s", onlyOurs, onLink(linkMbit, besideObservers(30)), observers},
-		{"link=tables30", "30 Tables, 20 Mbit/s", both, onLink(linkMbit, fanOut{tables: 30}.measure), tables},
-		{"link=handoff30", "the same after a handoff", both, onLink(linkMbit, fanOut{tables: 30, handoff: true}.measure), tables},
-		{"link=tables300", "300 Tables, 100 Mbit/s", both, onLink(5*linkMbit, fanOut{tables: 300}.measure), tables},
-		{"link=handoff300", "the same after a handoff", both, onLink(5*linkMbit, fanOut{tables: 300, handoff: true}.measure), tables},
-		{"link=join10", "10 observers join, 20 Mbit/s", onlyOurs, onLink(linkMbit, joinAtOnce(10)), joiners},
+		{name: "link=near100", kinds: withEtcd, measure: free(100, 100<<10, netlab.Line{RoundTrip: 10 * time.Millisecond})},
+		{name: "link=far150", kinds: withEtcd, measure: free(150, 100<<10, netlab.Line{RoundTrip: 40 * time.Millisecond})},
+		{name: "link=slow80", kinds: withEtcd, measure: free(80, 500<<10, netlab.Line{ConnectionMbit: 5})},
+		{name: "link=observers10", kinds: onlyOurs, measure: onLink(linkMbit, besideObservers(10))},
+		{name: "link=tables30", kinds: withEtcd, measure: onLink(linkMbit, fanOut{tables: 30}.measure)},
+		{name: "link=tables300", kinds: withEtcd, measure: onLink(5*linkMbit, fanOut{tables: 300}.measure)},
 	}
 }
 
@@ -126,7 +105,7 @@ func onLink(mbit int, f func(context.Context, *limited) error) measurement {
 			return nil, err
 		}
 		var alone []float64
-		for range joinedBatch {
+		for range aloneWrites {
 			alone = append(alone, l.put(ctx, largeBytes, 0))
 			if err := c.catchUp(ctx, c.members...); err != nil {
 				return nil, err
@@ -198,7 +177,7 @@ func besideObservers(n int) func(context.Context, *limited) error {
 		if err := l.setRate(ctx, setUpMbit); err != nil {
 			return err
 		}
-		if err := l.addObservers(ctx, l.leads, n); err != nil {
+		if err := l.addObservers(ctx, n); err != nil {
 			return err
 		}
 		if err := errors.Join(l.setRate(ctx, l.mbit), l.begin(ctx)); err != nil {
@@ -212,33 +191,9 @@ func besideObservers(n int) func(context.Context, *limited) error {
 	}
 }
 
-func joinAtOnce(n int) func(context.Context, *limited) error {
-	return func(ctx context.Context, l *limited) error {
-		if err := l.begin(ctx); err != nil {
-			return err
-		}
-		for range n {
-			m, err := l.newMember(ctx)
-			if err != nil {
-				return err
-			}
-			if err := l.start(ctx, m); err != nil {
-				return err
-			}
-		}
-		pause(ctx, 2*time.Second)
-		l.figures[largeTime] = l.put(ctx, largeBytes, 0)
-		if err := l.catchUp(ctx, l.members...); err != nil {
-			return err
-		}
-		return l.end(ctx, n*(joinedBatch+1)+voters-1)
-	}
-}
-
 // fanOut sends two large values to Tables or watchers at the voters, and small ones to another prefix until all have them.
 type fanOut struct {
-	tables  int
-	handoff bool // the leader changes just before the first write
+	tables int
 }
 
 func (f fanOut) measure(ctx context.Context, l *limited) error {
@@ -250,11 +205,6 @@ func (f fanOut) measure(ctx context.Context, l *limited) error {
 
 	r, complete := l.follow(ctx, f.tables)
 	defer r.stop()
-	if f.handoff {
-		if err := l.handOver(ctx); err != nil {
-			return err
-		}
-	}
 	if err := l.begin(ctx); err != nil {
 		return err
 	}
@@ -341,26 +291,4 @@ func (l *limited) smallWrites(ctx context.Context, done func() bool) float64 {
 		took = append(took, l.put(ctx, 100, 0))
 	}
 	return quantile(took, 0.99)
-}
-
-// handOver changes the leader, and connects the writer to the new one.
-func (l *limited) handOver(ctx context.Context) error {
-	old := l.leads
-	if err := l.system.(elective).handOver(ctx, l.cluster, old, l.after(old, 1)); err != nil {
-		return err
-	}
-	if err := await(ctx, "another leader", func() bool {
-		l.leads, _, _ = l.leader(ctx) // it fails only when the context has ended
-		return l.leads != old
-	}); err != nil {
-		return err
-	}
-	writer, err := l.system.connect(l.cluster, l.leads, workload{})
-	if err != nil {
-		return err
-	}
-	l.writer.close()
-	l.writer = writer
-	l.put(ctx, 100, 0) // opens its connections
-	return nil
 }

@@ -27,7 +27,6 @@ type workload struct {
 	valueBytes       int
 	keys             int64
 	prefixes         int           // the keys take turns among so many of appPrefix; 0: they are bare numbers
-	codec            string        // of franz-go's producer; empty: none
 	overhead         time.Duration // franz-go's RequestTimeoutOverhead; 0: as usual
 	interval         time.Duration // between the starts of a writer's appends; 0: none
 	settle           time.Duration // added to the warm-up
@@ -120,15 +119,6 @@ func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*lo
 	return l, nil
 }
 
-// fill appends the given number of values, each with its own key.
-func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKiB int) error {
-	w := usual(32, 64/valueKiB)
-	w.keys = values
-	w.total = values
-	w.valueBytes = valueKiB << 10
-	return writeAll(ctx, c, leader, w)
-}
-
 // writeAll runs a workload that has a total, and returns when all members have its values.
 func writeAll(ctx context.Context, c *cluster, leader *member, w workload) error {
 	l, err := startLoad(ctx, c, leader, w)
@@ -141,7 +131,7 @@ func writeAll(ctx context.Context, c *cluster, leader *member, w workload) error
 }
 
 func (l *load) write(ctx context.Context, to client) {
-	b := batch{data: l.values(), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
+	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
 	served := sync.OnceFunc(func() { l.served.Add(1) })
 	for ctx.Err() == nil {
 		b.first = l.begun.Add(int64(l.batch)) - int64(l.batch)

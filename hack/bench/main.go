@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -24,15 +23,14 @@ type options struct {
 	rounds              int
 	duration            time.Duration
 	deadline, stopAfter time.Duration
-	joinMB, replayMB    int
-	tableKeys, sharedMB int
+	tableKeys           int
 	quorums, properties []string
 	etcd, nats, fleet   string
 	readersMax          int
 	hashicorpBatch      int
 	congestion          string
 	dir, out            string
-	appendOut, crash    bool
+	appendOut           bool
 	verbose             bool
 }
 
@@ -54,28 +52,23 @@ func parseFlags() *options {
 	addTo := func(list *[]string) func(string) error {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
-	flag.StringVar(&o.scenarios, "scenarios", "peers", "scenarios to measure, separated by commas: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, nats, "+
-		"ours (with franz-go), tls (the same with TLS), tables (ours with client.Table) and bare (ours with a bare client)")
+	flag.StringVar(&o.scenarios, "scenarios", "writers", "scenarios to measure, separated by commas: "+scenarioNames())
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours", "systems to measure: floor, hashicorp, etcd, nats, ours (with franz-go) or tables")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.DurationVar(&o.deadline, "deadline", 0, "how long one system may take for one scenario (default: enough for each scenario)")
 	flag.DurationVar(&o.stopAfter, "stop-after", 0, "end the whole run after this time; 0: no limit")
-	flag.BoolVar(&o.crash, "crash", true, "in the family restart, kill the leader after the rolling update")
-	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
-	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
-	flag.IntVar(&o.sharedMB, "shared-mb", 100, "size of the other keys in the family shared")
 	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load and table=rest write and load")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
-	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the family restart; with the suffix -0.5.0, those of that release")
+	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the families start and restart")
 	flag.IntVar(&o.readersMax, "readers-max", 0, "at most so many readers in the families start and restart; 0: no limit")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
 	flag.StringVar(&o.congestion, "congestion", "", "TCP congestion control of the voters in the family link, such as cubic (default: the machine's)")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")
-	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
+	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output)")
 	flag.BoolVar(&o.appendOut, "append", false, "keep what the file of -out already has")
 	flag.BoolVar(&o.verbose, "v", false, "show the processes and addresses of the voters")
 	flag.Parse()
@@ -91,7 +84,7 @@ func beside(program string) string {
 }
 
 func run(o *options) error {
-	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys, o.sharedMB) < 1 || o.duration <= 0 || o.readersMax < 0 {
+	if flag.NArg() > 0 || min(o.rounds, o.tableKeys) < 1 || o.duration <= 0 || o.readersMax < 0 {
 		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
 	}
 	chosen, err := chooseScenarios(o.scenarios)
@@ -126,7 +119,6 @@ func run(o *options) error {
 		defer stop()
 	}
 
-	all := results{}
 	var failures []error
 	for i, t := range turns {
 		began := now()
@@ -146,12 +138,9 @@ func run(o *options) error {
 			failures = append(failures, fmt.Errorf("%s of %s: %w", t.scenario.name, t.entrant.name, err))
 			continue
 		}
-		fmt.Fprintln(os.Stderr, measured.brief(t.scenario.rows))
+		fmt.Fprintln(os.Stderr, "done")
 		fmt.Fprintln(lines, benchmarkLine(t.scenario.name, t.entrant.name, measured))
-		all.add(t.scenario.name, t.entrant.name, measured)
 	}
-	fmt.Fprintf(os.Stdout, "\n%s\nMedians; rounds: %d, %s per load, %d cores, %s. Runs that failed: %d.\n",
-		all.table(chosen, entrants), o.rounds, o.duration, runtime.NumCPU(), runtime.Version(), len(failures))
 	if inMemory(o.dir) {
 		fmt.Fprintf(os.Stdout, "%s is in memory, so fsync did nothing: give -dir a directory on a disk.\n", o.dir)
 	}
@@ -174,12 +163,10 @@ const (
 	etcdKind      kind = "etcd"
 	natsKind      kind = "nats"
 	oursKind      kind = "ours"
-	tlsKind       kind = "tls"
 	tablesKind    kind = "tables"
-	bareKind      kind = "bare"
 )
 
-// entrant is a column of the table.
+// entrant is a system under its name in the results.
 type entrant struct {
 	name   string
 	kind   kind
@@ -199,17 +186,17 @@ func chooseEntrants(o *options) ([]entrant, error) {
 			all = append(all, entrant{word, k, hashicorp{batch: o.hashicorpBatch}})
 		case etcdKind, natsKind:
 			if optional[k] == nil {
-				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-readers", k)
+				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-programs", k)
 			}
 			all = append(all, entrant{word, k, optional[k](o)})
-		case oursKind, tlsKind, tablesKind, bareKind:
+		case oursKind, tablesKind:
 			ours, err := ourEntrants(k, o.quorums, o.properties)
 			if err != nil {
 				return nil, err
 			}
 			all = append(all, ours...)
 		default:
-			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours, tls, tables or bare", word)
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours or tables", word)
 		}
 	}
 	for i, e := range all {
@@ -234,7 +221,7 @@ func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
 	var all []entrant
 	for _, binary := range binaries {
 		name, path := splitBinary(binary)
-		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind, tls: k == tlsKind, tables: k == tablesKind}
+		q := quorum{program: path, properties: slices.Concat(common, own[name]), tables: k == tablesKind}
 		delete(own, name)
 		if k != oursKind {
 			name += "-" + string(k)

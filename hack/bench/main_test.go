@@ -1,6 +1,9 @@
 package main
 
 import (
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,16 +11,36 @@ import (
 )
 
 func TestSystemsTakeTurns(t *testing.T) {
-	chosen, err := chooseScenarios("join=log,writers=1")
+	chosen, err := chooseScenarios("gap=rolling,writers=1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, each := range schedule(2, chosen, []entrant{{name: "floor", kind: floorKind}, {name: "new", kind: oursKind}}) {
+	for _, each := range schedule(2, chosen, []entrant{{name: "hashicorp", kind: hashicorpKind}, {name: "new", kind: oursKind}}) {
 		got = append(got, each.scenario.name+" "+each.entrant.name)
 	}
-	want := []string{"writers=1 floor", "writers=1 new", "join=log new", "writers=1 new", "writers=1 floor", "join=log new"}
+	want := []string{"writers=1 hashicorp", "writers=1 new", "gap=rolling new", "writers=1 new", "writers=1 hashicorp", "gap=rolling new"}
 	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestTheReleaseMeasuresEveryScenario(t *testing.T) {
+	script, err := os.ReadFile("release")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var measured, all []string
+	for _, match := range regexp.MustCompile(`(?m)^measure (\S+)`).FindAllStringSubmatch(string(script), -1) {
+		measured = append(measured, strings.Split(match[1], ",")...)
+	}
+	for _, s := range allScenarios() {
+		all = append(all, s.name)
+	}
+
+	slices.Sort(measured)
+	slices.Sort(all)
+	if diff := cmp.Diff(all, measured); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -40,7 +63,7 @@ func TestFlagsThatWouldMixFiguresUpAreRefused(t *testing.T) {
 	for want, o := range map[string]options{
 		"two systems are called ours": {systems: "ours", quorums: []string{"/a", "/b"}},
 		"no -quorum has that name":    {systems: "ours", quorums: []string{"/a"}, properties: []string{"new:x=1"}},
-		`-systems "our"`:              {systems: "floor,our"},
+		`-systems "our"`:              {systems: "hashicorp,our"},
 	} {
 		if _, err := chooseEntrants(&o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

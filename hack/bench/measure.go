@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 	"slices"
 	"syscall"
 	"time"
@@ -21,7 +19,6 @@ type stage struct {
 	workload   workload
 	properties []string
 	observers  int
-	filled     int64 // values that are written before the measurement
 }
 
 // then returns a measurement that sets up the stage and calls f.
@@ -35,13 +32,8 @@ func (s stage) then(f func(context.Context, *load) (figures, error)) measurement
 		if err != nil {
 			return nil, err
 		}
-		if err := c.addObservers(ctx, leader, s.observers); err != nil {
+		if err := c.addObservers(ctx, s.observers); err != nil {
 			return nil, err
-		}
-		if s.filled > 0 {
-			if err := fill(ctx, c, leader, s.filled, 1); err != nil {
-				return nil, err
-			}
 		}
 		l, err := startLoad(ctx, c, leader, s.workload)
 		if err != nil {
@@ -53,27 +45,6 @@ func (s stage) then(f func(context.Context, *load) (figures, error)) measurement
 }
 
 func commits(ctx context.Context, l *load) (figures, error) { return l.measure(ctx) }
-
-// commitsAndStaleness starts its reader after the commits are measured, so that only the observers
-// affect their latency.
-func commitsAndStaleness(ctx context.Context, l *load) (figures, error) {
-	c := l.cluster
-	f, err := l.measure(ctx)
-	if _, ours := c.system.(quorum); err != nil || !ours || len(c.members) == voters {
-		return f, err
-	}
-	read, err := followAt(ctx, l, c.members[voters], 1, c.options.duration/2)
-	f[staleP50], f[staleP99] = read[staleP50], read[staleP99]
-	return f, err
-}
-
-func followAt(ctx context.Context, l *load, m *member, n int, d time.Duration) (figures, error) {
-	s, err := l.cluster.system.state(ctx, m)
-	if err != nil {
-		return nil, err
-	}
-	return besideFollowers(ctx, l, n, fetching(l.cluster, m, s.Committed, math.MaxInt64), d)
-}
 
 // besideFollowers measures commits and n readers that follow them. atEnd runs while the readers are still connected.
 func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.Duration, atEnd ...func()) (figures, error) {
@@ -115,67 +86,6 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 	f[readRate] = megabytesASecond(values, window.to-window.from)
 	return f, nil
 }
-
-// wholeLog keeps our members from creating snapshots and deleting old segments.
-var wholeLog = []string{"metadata.log.max.record.bytes.between.snapshots=1000000000000", "metadata.max.retention.bytes=-1"}
-
-// replay measures commits for as long as ten readers need for the whole log.
-func replay(ctx context.Context, c *cluster) (figures, error) {
-	s := stage{workload: usual(16, 1), properties: wholeLog, filled: valuesIn(c.options.replayMB)}
-	return s.then(func(ctx context.Context, l *load) (figures, error) {
-		if err := l.warmUp(ctx); err != nil {
-			return nil, err
-		}
-		var speed float64
-		f, err := l.during(func() {
-			began := now()
-			r := startReaders(ctx, c, 10, fetching(c, l.leader, 0, s.filled))
-			defer r.stop()
-			r.running.Wait()
-			speed = megabytesASecond(r.values.Load(), now()-began)
-		})
-		if err != nil {
-			return nil, err
-		}
-		f[readRate] = speed
-		return f, nil
-	})(ctx, c)
-}
-
-type source int
-
-const (
-	fromLog source = iota
-	fromSnapshot
-)
-
-// join measures the time from the start of an observer's process until it has all records on its disk.
-func join(from source) measurement {
-	return func(ctx context.Context, c *cluster) (figures, error) {
-		values, properties := valuesIn(c.options.joinMB), wholeLog
-		if from == fromSnapshot {
-			properties = []string{fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", values<<10), "metadata.max.retention.bytes=1"}
-		}
-		leader, err := c.up(ctx, append([]string{earlyElection}, properties...)...)
-		if err != nil {
-			return nil, err
-		}
-		const valueKiB = 4 // one of our snapshots can add at most 229,000 new keys
-		if err := fill(ctx, c, leader, values/valueKiB, valueKiB); err != nil {
-			return nil, err
-		}
-		if from == fromSnapshot {
-			if err := c.system.(joinable).snapshot(ctx, c, leader); err != nil {
-				return nil, err
-			}
-		}
-		began := now()
-		err = c.addObservers(ctx, leader, 1)
-		return figures{joinRate: megabytesASecond(values, now()-began)}, err
-	}
-}
-
-func valuesIn(megabytes int) int64 { return int64(megabytes) * 1e6 >> 10 }
 
 func megabytesASecond(values int64, d time.Duration) float64 {
 	return float64(values<<10) / 1e6 / d.Seconds()

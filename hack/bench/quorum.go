@@ -25,7 +25,7 @@ import (
 type quorum struct {
 	program    string
 	properties []string
-	bare, tls  bool
+	tls        bool
 	tables     bool // its clients are Tables
 }
 
@@ -111,22 +111,19 @@ func (q quorum) state(ctx context.Context, m *member) (state, error) {
 }
 
 func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) {
-	if q.bare {
-		return &bareClient{protocol: &kafkaProtocol{}, addresses: c.clientAddresses(leader)}, nil
-	}
 	if w.tables || (q.tables && w.faults) {
-		t, err := openTable(context.Background(), c, leader)
+		t, err := openTable(context.Background(), c.bootstrap(leader, w))
 		return tableClient{table: t}, err
 	}
 	if !q.tls {
-		return newProducer(c.clientAddresses(leader), w)
+		return newProducer(c.bootstrap(leader, w), w)
 	}
 	user, err := quorumclient.Load(filepath.Join(accessDir(c), "user-bench", "client.properties"))
 	if err != nil {
 		return nil, err
 	}
 	login := scram.Auth{User: user.Security.User, Pass: user.Security.Password}
-	return newProducer(c.clientAddresses(leader), w, kgo.DialTLSConfig(user.Security.TLS), kgo.SASL(login.AsSha512Mechanism()))
+	return newProducer(c.bootstrap(leader, w), w, kgo.DialTLSConfig(user.Security.TLS), kgo.SASL(login.AsSha512Mechanism()))
 }
 
 func (q quorum) handOver(ctx context.Context, c *cluster, leader, _ *member) error {
@@ -142,19 +139,4 @@ func (q quorum) handOver(ctx context.Context, c *cluster, leader, _ *member) err
 
 func adminProperties(c *cluster) string {
 	return filepath.Join(accessDir(c), "user-fleet", "admin.properties")
-}
-
-// admit has nothing to do: an observer finds the leader and fetches.
-func (quorum) admit(context.Context, *member, *member) error { return nil }
-
-// snapshot waits for all voters, because each makes its own.
-func (q quorum) snapshot(ctx context.Context, c *cluster, _ *member) error {
-	return awaitChecked(ctx, "snapshots", func() (bool, error) {
-		for _, m := range c.members {
-			if s, err := q.status(ctx, m); err != nil || s.LogStartOffset < s.HighWatermark*9/10 {
-				return false, err
-			}
-		}
-		return true, nil
-	})
 }

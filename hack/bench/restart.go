@@ -17,18 +17,16 @@ import (
 )
 
 var (
-	fleetSize     = unit{"readers", "readers"}
-	elections     = unit{"elections", "elections in the rolling update"}
-	killElections = unit{"kill-elections", "elections after kill -9"}
-	dialsEach     = unit{"dials/reader", "dials a reader in the worst restart"}
-	writePause    = unit{"pause-ms", "longest write pause in the rolling update, ms"}
-	killPause     = unit{"kill-pause-ms", "write pause after kill -9, ms"}
-	firstCurrent  = unit{"first-ms", "first connected, ms"}
-	firstElection = unit{"first-elections", "elections while they first connect"}
-	worstStale    = unit{"stale-ms", "staleness, ms"}
-	rollStale     = unit{"roll-stale-ms", "staleness in the rolling update, ms"}
-	killStale     = unit{"kill-stale-ms", "staleness after kill -9, ms"}
-	peakMemory    = unit{"peak-MiB", "a member's peak memory, MiB"}
+	fleetSize      = unit("readers")
+	elections      = unit("elections")
+	dialsEach      = unit("dials/reader")
+	writePause     = unit("pause-ms")
+	firstCurrent   = unit("first-ms")
+	firstElection  = unit("first-elections")
+	rollStale      = unit("roll-stale-ms")
+	handshakesEach = unit("handshakes/reader")
+	longestStop    = unit("stop-ms")
+	peakMemory     = unit("peak-MiB")
 )
 
 // The operator's defaults.
@@ -42,55 +40,15 @@ const (
 // securable is a system that can use TLS, with the files of `quorum certificate`.
 type securable interface{ withTLS() system }
 
-// restart is a rolling update of a cluster with TLS and a crash of its leader, under a fleet of readers.
+// restart is a rolling update of a cluster with TLS, under a fleet of readers.
 type restart struct {
 	readers    int
-	library    string // a -library of the program fleet; etcd always has its own
-	released   bool   // the readers use the client of 0.5.0
+	library    string // a -library of the program fleet
 	millicores int    // the voters' CPU limit; 0: none
 	observers  int    // only for ours
-	properties []string
-	service    bool // the readers reach all members through one address
-}
-
-func restartScenarios() []scenario {
-	const limited = "restart=100m" // etcd has no observers, so its turn here serves all rows with a limit
-	one := atMost(1, cell{})
-	// rows has the figures that all scenarios report.
-	rows := func(dials, pause, stale []goal) []row {
-		return []row{
-			show(fleetSize), show(worstStale, stale...), show(rollStale), show(killStale), show(writePause, pause...), show(killPause),
-			show(elections, one), show(killElections, one), show(dialsEach, dials...), show(peakMemory, atMost(memoryLimitMiB, cell{})),
-			show(firstCurrent), show(firstElection, atMost(0, cell{})),
-		}
-	}
-	both, fewDials := []kind{etcdKind, oursKind}, []goal{atMost(10, cell{})}
-	withLimit := func(name, title string, kinds []kind, observers int, properties ...string) scenario {
-		r := restart{readers: 500, library: "table", millicores: 100, observers: observers, properties: properties}
-		asEtcd := atMost(1, cell{scenario: limited, entrant: string(etcdKind)})
-		return scenario{name: name, title: title, kinds: kinds, measure: r.measure, rows: rows(fewDials, []goal{asEtcd}, []goal{asEtcd, atMost(2000, cell{})})}
-	}
-	unlimited := func(readers int) scenario {
-		r, asEtcd := restart{readers: readers, library: "table", observers: 2}, []goal{atMost(1, cell{entrant: string(etcdKind)})}
-		return scenario{
-			name: fmt.Sprintf("restart=%d", readers), title: "tables, no limit, 2 observers", kinds: both, measure: r.measure, rows: rows(fewDials, asEtcd, asEtcd),
-		}
-	}
-	reported := func(name, title string, r restart) scenario {
-		r.readers, r.millicores, r.observers = 500, 100, 2
-		return scenario{name: name, title: title, kinds: onlyOurs, measure: r.measure, rows: rows(nil, nil, nil)}
-	}
-	const oneSecond = "controller.quorum.fetch.timeout.ms=1000"
-	return []scenario{
-		withLimit(limited, "tables, voters at 100m", both, 0),
-		withLimit("restart=100m-observers", "the same, 2 observers", onlyOurs, 2),
-		withLimit("restart=100m-1s", "tables, voters at 100m, fetch timeout 1 s", onlyOurs, 0, oneSecond),
-		withLimit("restart=100m-1s-observers", "the same, 2 observers", onlyOurs, 2, oneSecond),
-		reported("restart=franz-go", "franz-go, voters at 100m, 2 observers", restart{library: "franz-go"}),
-		reported("restart=0.5.0", "tables of 0.5.0, voters at 100m, 2 observers", restart{library: "table", released: true}),
-		unlimited(1000),
-		unlimited(5000),
-	}
+	service    bool   // the readers reach all members through one address
+	// operatorOrder restarts only one observer before the voters, and the others after them.
+	operatorOrder bool
 }
 
 // begin forms the cluster, starts the fleet, and waits until that has stopped dialing.
@@ -98,6 +56,7 @@ func (r restart) begin(ctx context.Context, c *cluster, f *fleet) (figures, erro
 	r.readers = min(r.readers, cmp.Or(c.options.readersMax, r.readers))
 	f.size = r.readers
 	if _, ours := c.system.(quorum); ours {
+		r.library = "table"
 		c.environment = []string{fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimitMiB*8/10)} // as a member sets it under that limit
 		f.quiet = 15 * time.Second                                                     // Tables open their standby connections in the background
 	} else {
@@ -125,7 +84,7 @@ func (r restart) begin(ctx context.Context, c *cluster, f *fleet) (figures, erro
 	return figures{fleetSize: float64(r.readers), firstCurrent: milliseconds(first), firstElection: float64(started.Epoch - formed.Epoch)}, err
 }
 
-// measure starts the fleet, does a rolling update, and then kills the leader.
+// measure starts the fleet, and does a rolling update.
 func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 	f := &fleet{verbose: c.options.verbose}
 	defer f.stop()
@@ -138,52 +97,47 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 		return nil, err
 	}
 	f.takeCosts() // those of the start
-	for i, m := range slices.Concat(c.members[voters:], []*member{c.after(leader, 1), c.after(leader, 2), leader}) {
+	handshakes := f.latest.Handshakes
+
+	order := r.order(c, leader)
+	for i, m := range order {
 		if err := f.update(ctx, c, m, m == leader, i == 0); err != nil {
 			return nil, fmt.Errorf("restart member %d: %w", m.ID, err)
 		}
-		if m != leader || c.options.crash { // no restart follows the last one
+		if m != leader || i < len(order)-1 {
 			if err := f.settle(ctx); err != nil {
 				return nil, err
 			}
 		}
-		f.addCosts(result, fmt.Sprint("restarted member=", m.ID), rollStale, writePause)
-	}
-	if !c.options.crash {
-		f.quiet = 0 // no later event needs the standbys
-	}
-	if err := f.awaitQuiet(ctx); err != nil {
-		return nil, err
-	}
-	f.addCosts(result, "updated", rollStale, writePause)
-	leader, updated, err := c.leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	result[elections] = float64(updated.Epoch - before.Epoch)
-	if !c.options.crash {
-		f.notePeak(c.members...)
-		result[peakMemory] = float64(f.peakKiB) / 1024
-		return result, nil
-	}
-	if err := f.crash(ctx, c, leader); err != nil {
-		return nil, fmt.Errorf("kill member %d: %w", leader.ID, err)
+		f.addCosts(result, fmt.Sprint("restarted member=", m.ID))
 	}
 	if _, err := f.awaitCurrent(ctx); err != nil {
-		return nil, fmt.Errorf("at the end: %w", err)
+		return nil, err
 	}
-	f.addCosts(result, fmt.Sprint("killed member=", leader.ID), killStale, killPause)
+
+	f.addCosts(result, "updated")
 	f.notePeak(c.members...)
-	_, after, err := c.leader(ctx)
-	result[killElections] = float64(after.Epoch - updated.Epoch)
-	result[worstStale], result[peakMemory] = max(result[rollStale], result[killStale]), float64(f.peakKiB)/1024
+	_, updated, err := c.leader(ctx)
+	result[elections] = float64(updated.Epoch - before.Epoch)
+	result[handshakesEach] = float64(f.latest.Handshakes-handshakes) / float64(f.size)
+	result[longestStop] = milliseconds(f.longestStop)
+	result[peakMemory] = float64(f.peakKiB) / 1024
 	return result, err
+}
+
+// order returns the members in the order of their restarts.
+func (r restart) order(c *cluster, leader *member) []*member {
+	observers := c.members[voters:]
+	early := len(observers)
+	if r.operatorOrder {
+		early = 1
+	}
+	return slices.Concat(observers[:early], []*member{c.after(leader, 1), c.after(leader, 2), leader}, observers[early:])
 }
 
 func (r restart) form(ctx context.Context, c *cluster) error {
 	c.system = c.system.(securable).withTLS()
-	leader, err := c.up(ctx, r.properties...)
-	if err != nil {
+	if _, err := c.up(ctx); err != nil {
 		return err
 	}
 	if r.millicores > 0 {
@@ -193,7 +147,7 @@ func (r restart) form(ctx context.Context, c *cluster) error {
 			}
 		}
 	}
-	if err := c.addObservers(ctx, leader, r.observers); err != nil {
+	if err := c.addObservers(ctx, r.observers); err != nil {
 		return err
 	}
 	if _, ours := c.system.(quorum); ours {
@@ -209,18 +163,20 @@ type fleet struct {
 	verbose         bool
 	readers, writer *fleetProcess
 
-	mark    int64 // the latest that the writer was given
-	latest  fleetReport
-	costs   fleetReport // since the last call of takeCosts
-	peakKiB int64
+	mark        int64 // the latest that the writer was given
+	latest      fleetReport
+	costs       fleetReport // since the last call of takeCosts
+	peakKiB     int64
+	longestStop time.Duration
 }
 
 // fleetReport is described in the program fleet.
 type fleetReport struct {
-	Current int
-	Dials   int64
-	Pause   time.Duration
-	Stale   time.Duration
+	Current    int
+	Dials      int64
+	Handshakes int64
+	Pause      time.Duration
+	Stale      time.Duration
 
 	Direct, Spread map[string]int
 }
@@ -232,15 +188,11 @@ func (f *fleet) start(ctx context.Context, c *cluster, r restart) (err error) {
 	if _, err := f.writer.ask(0); err != nil { // it responds after its first write
 		return err
 	}
-	program := c.options.fleet
-	if r.released {
-		program += "-0.5.0"
-	}
 	var flags []string
 	if r.service {
 		flags = append(flags, serviceFlag(c))
 	}
-	f.readers, err = startFleetProcess(ctx, c, program, r.library, r.readers, flags...)
+	f.readers, err = startFleetProcess(ctx, c, c.options.fleet, r.library, r.readers, flags...)
 	return err
 }
 
@@ -260,16 +212,7 @@ func (f *fleet) update(ctx context.Context, c *cluster, m *member, leads, first 
 	if !first { // before the first restart the fleet is already at rest
 		pause(ctx, preStop)
 	}
-	return f.replace(ctx, c, m, syscall.SIGTERM, 0)
-}
-
-// crash kills a member, and starts it again after a kubelet's first backoff.
-func (f *fleet) crash(ctx context.Context, c *cluster, m *member) error {
-	const backoff = 10 * time.Second
-	if err := f.replace(ctx, c, m, syscall.SIGKILL, backoff); err != nil {
-		return err
-	}
-	return f.settle(ctx)
+	return f.replace(ctx, c, m)
 }
 
 // settle waits as the operator does after a member has caught up.
@@ -278,12 +221,17 @@ func (f *fleet) settle(ctx context.Context) error {
 	return f.poll()
 }
 
-func (f *fleet) replace(ctx context.Context, c *cluster, m *member, by syscall.Signal, down time.Duration) error {
+func (f *fleet) replace(ctx context.Context, c *cluster, m *member) error {
 	f.notePeak(m)
-	if err := f.writeDuring(ctx, func() error { m.stop(by); return nil }); err != nil {
+	stop := func() error {
+		began := now()
+		m.stop(syscall.SIGTERM)
+		f.longestStop = max(f.longestStop, now()-began)
+		return nil
+	}
+	if err := f.writeDuring(ctx, stop); err != nil {
 		return err
 	}
-	pause(ctx, down)
 	if err := c.start(ctx, m); err != nil {
 		return err
 	}
@@ -322,14 +270,14 @@ func (f *fleet) takeCosts() fleetReport {
 }
 
 // addCosts raises the figures to what the last step has cost.
-func (f *fleet) addCosts(result figures, step string, stale, paused unit) {
+func (f *fleet) addCosts(result figures, step string) {
 	costs := f.takeCosts()
-	one := figures{dialsEach: float64(costs.Dials) / float64(f.size), stale: milliseconds(costs.Stale), paused: milliseconds(costs.Pause)}
+	one := figures{dialsEach: float64(costs.Dials) / float64(f.size), rollStale: milliseconds(costs.Stale), writePause: milliseconds(costs.Pause)}
 	for u, value := range one {
 		result[u] = max(result[u], value)
 	}
 	if f.verbose {
-		fmt.Fprintln(os.Stderr, step, one.brief([]row{show(stale), show(paused), show(dialsEach)}))
+		fmt.Fprintln(os.Stderr, step, one)
 	}
 }
 
@@ -406,7 +354,7 @@ func startFleetProcess(ctx context.Context, c *cluster, program, library string,
 		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("%w: make bench-readers builds it", err)
+		return nil, fmt.Errorf("%w: make bench-programs builds it", err)
 	}
 	return &fleetProcess{cmd: cmd, in: in, out: json.NewDecoder(out)}, nil
 }

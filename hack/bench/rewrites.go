@@ -11,21 +11,14 @@ import (
 )
 
 var (
-	rewrittenLoad = unit{"rewritten-ms", "until all have loaded, ms"}
-	rewrittenRead = unit{"rewritten-MB", "most that one receives, MB"}
+	rewrittenLoad = unit("rewritten-ms")
+	rewrittenRead = unit("rewritten-MB")
 )
 
 const (
 	rewrittenReaders = 50
 	rewrittenKeys    = 200
 )
-
-func rewritesScenario() scenario {
-	return scenario{
-		name: "shared=rewrites", title: "50 readers load 1 MB that was rewritten 19 times", kinds: []kind{etcdKind, oursKind}, measure: loadAfterRewrites,
-		rows: []row{show(rewrittenLoad, atMost(1, cell{entrant: string(etcdKind)})), show(rewrittenRead, atMost(2.1, cell{}))},
-	}
-}
 
 // loadAfterRewrites starts all readers at once, with TLS. Each knows one member's address, as if a Service had spread them.
 func loadAfterRewrites(ctx context.Context, c *cluster) (figures, error) {

@@ -27,27 +27,12 @@ type keyValueStore interface {
 }
 
 var (
-	operations   = unit{"ops/s", "operations/s"}
-	operationP50 = unit{"op-p50-ms", "p50, ms"}
-	operationP99 = unit{"op-p99-ms", "p99, ms"}
-	loadTime     = unit{"load-ms", "at once, ms"}
-	laterLoad    = unit{"later-load-ms", "after 5 s, ms"}
+	operations   = unit("ops/s")
+	operationP50 = unit("op-p50-ms")
+	operationP99 = unit("op-p99-ms")
+	loadTime     = unit("load-ms")
+	laterLoad    = unit("later-load-ms")
 )
-
-func tableScenarios() []scenario {
-	kinds, etcd := []kind{etcdKind, oursKind}, cell{entrant: string(etcdKind)}
-	rows := []row{show(operations, atLeast(1, etcd)), show(operationP50, atMost(1, etcd)), show(operationP99)}
-	loads := []row{show(loadTime, atMost(1, etcd)), show(laterLoad, atMost(1, etcd))}
-	return []scenario{
-		{"table=get", "linearizable get, 1 client", kinds, onStores(1, 1, false), rows},
-		{"table=get16", "linearizable get, 16 clients", kinds, onStores(16, 16, false), rows},
-		{"table=cas", "compare-and-set, 1 writer", kinds, onStores(1, 1, true), rows},
-		{"table=cas16", "compare-and-set, 16 writers on 16 keys", kinds, onStores(16, 16, true), rows},
-		{"table=cas16hot", "compare-and-set, 16 writers on one key", kinds, onStores(16, 1, true), rows},
-		{"table=load", "load all keys, each written 50 times", kinds, loadKeys, loads},
-		{name: "table=rest", title: "load all keys, each written once", kinds: kinds, measure: loadAtRest, rows: loads[:1]},
-	}
-}
 
 // onStores measures workers that each have their own client, and either get or increment one of the keys in a loop. It fails if
 // the counters do not add up afterwards.
@@ -192,12 +177,12 @@ func timeLoad(ctx context.Context, c *cluster, leader *member) (float64, error) 
 	return milliseconds(now() - began), err
 }
 
-func openTable(ctx context.Context, c *cluster, leader *member) (*quorumclient.Table, error) {
-	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, c.clientAddresses(leader), quorumclient.TableOptions{})
+func openTable(ctx context.Context, bootstrap []string) (*quorumclient.Table, error) {
+	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, bootstrap, quorumclient.TableOptions{})
 }
 
 func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (keyValueStore, error) {
-	t, err := openTable(ctx, c, leader)
+	t, err := openTable(ctx, c.bootstrap(leader, workload{}))
 	return tableStore{t}, err
 }
 

@@ -25,8 +25,10 @@ var (
 	etcd      = column{system: "etcd", title: "etcd"}
 	nats      = column{system: "nats", title: "NATS"}
 	hashicorp = column{system: "hashicorp", title: "hashicorp/raft"}
+	// floor does the least that any replicated log must do, so it is a limit and not a peer.
+	floor = column{system: "floor", title: "This machine's limit"}
 
-	writerColumns = []column{withFranzGo, etcd, nats, hashicorp}
+	writerColumns = []column{withFranzGo, etcd, nats, hashicorp, floor}
 	fanoutColumns = []column{tablesSystem, withConsumers, etcd, nats}
 	gapColumns    = []column{tablesSystem, withFranzGo, etcd, nats}
 	tableColumns  = []column{withTables, etcd}
@@ -103,12 +105,23 @@ var (
 	staleness = inUpdates("roll-stale-ms", "Staleness in a rolling update under %s, s", true)
 )
 
+// These scenarios differ only in the order of the observers, so etcd runs only the first.
+const (
+	observersFirst = "restart=5000"
+	operatorOrder  = "restart=5000-operator"
+)
+
 // inUpdates returns one figure of the family restart, for each fleet.
 func inUpdates(unit, label string, thousands bool) []row {
 	of := func(scenario, fleet string) row {
 		return row{label: fmt.Sprintf(label, fleet), scenario: scenario, unit: unit, columns: tableColumns, thousands: thousands}
 	}
-	return []row{of("restart=1000", "1,000 readers"), of("restart=5000", "5,000 readers"), of("restart=100m", "500 readers, with voters at 100m of CPU")}
+	return []row{
+		of("restart=1000", "1,000 readers"),
+		of(observersFirst, "5,000 readers, observers first"),
+		of(operatorOrder, "5,000 readers, in the operator's order"),
+		of("restart=100m", "500 readers, with voters at 100m of CPU"),
+	}
 }
 
 func arrival(scenario, label string) row {
@@ -127,6 +140,7 @@ var tables = []table{
 		figure(writerColumns, "writers=1", "p99-ms", "Write latency with one writer, p99, ms"),
 		throughput,
 		figure(writerColumns, "writers=256", "p99-ms", "Write latency with 256 writers, p99, ms"),
+		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
 	}},
 	{name: "keys", rows: []row{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
@@ -154,9 +168,14 @@ var tables = []table{
 	}},
 	{name: "pauses", rows: []row{
 		rolled, killed, dropped, frozen,
+		figure(gapColumns, "gap=silent1s", "gap-ms", "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
 		figure(gapColumns, "gap=silent-overhead", "gap-ms", "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
 	}},
-	{name: "updates", rows: slices.Concat(staleness, inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false))},
+	{name: "updates", rows: slices.Concat(
+		staleness,
+		inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false),
+		inUpdates("stop-ms", "A member's longest stop in a rolling update under %s, s", true),
+	)},
 	{name: "cost", rows: []row{
 		membersCPU(10), membersCPU(1000), membersCPU(5000), clientsCPU(1000), idleMembers(1000), idleClients(1000),
 		leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),

@@ -38,6 +38,27 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 	}
 }
 
+func TestAPartialRunKeepsTheVersionOfEachRow(t *testing.T) {
+	r := parsed(t, `
+quorum: 0.8.0
+BenchmarkLog/restart=1000/system=ours 1 300 roll-stale-ms
+quorum: 0.9.0
+BenchmarkLog/restart=5000/system=etcd 1 9000 roll-stale-ms
+BenchmarkLog/restart=5000-operator/system=ours 1 4000 roll-stale-ms`)
+	want := `| Measurement | quorum, Tables | etcd | Rounds | Version |
+|---|--:|--:|--:|--:|
+| Staleness in a rolling update under 1,000 readers, s | 0.30 | – | 1 | 0.8.0 |
+| Staleness in a rolling update under 5,000 readers, observers first, s | – | 9.0 | 1 | 0.9.0 |
+| Staleness in a rolling update under 5,000 readers, in the operator's order, s | 4.0 | 9.0 | 1 | 0.9.0 |
+`
+	if diff := cmp.Diff(want, r.blocks()["updates"]); diff != "" {
+		t.Error(diff)
+	}
+	if got := r.blocks()["machine"]; strings.Count(got, "Version 0.8.0") != 1 || strings.Count(got, "Version 0.9.0") != 1 {
+		t.Errorf("got %q, want each version once", got)
+	}
+}
+
 func TestBehindRanksByTheBestPeer(t *testing.T) {
 	r := parsed(t, `
 BenchmarkLog/writers=1/system=ours 1 1 p50-ms
@@ -45,6 +66,7 @@ BenchmarkLog/writers=1/system=etcd 1 2 p50-ms
 BenchmarkLog/writers=256/system=ours 1 100 values/s
 BenchmarkLog/writers=256/system=etcd 1 150 values/s
 BenchmarkLog/writers=256/system=hashicorp 1 200 values/s
+BenchmarkLog/writers=256/system=floor 1 900 values/s
 BenchmarkLog/fanout=10/system=ours 1 30 delivery-all-ms
 BenchmarkLog/fanout=10/system=nats 1 10 delivery-all-ms
 BenchmarkLog/fanout=100/system=ours 1 40 delivery-all-ms

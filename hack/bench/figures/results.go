@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -14,11 +15,15 @@ import (
 
 // results are the lines of Go's benchmark format that the benchmarks have written.
 type results struct {
-	setup    map[string]string             // the machine and the versions
+	setup    setup                         // for the lines that follow; a partial run appends its own
+	setups   map[string]setup              // by scenario
 	values   map[turn]map[string][]float64 // by unit, one for each round
 	rounds   map[turn]int                  // including those that failed
 	failures map[turn]string               // "failed" or "too slow"
 }
+
+// setup has the machine and the versions of a run.
+type setup map[string]string
 
 // turn is one system in one scenario.
 type turn struct{ scenario, system string }
@@ -39,11 +44,20 @@ func readResults(dir string) (*results, error) {
 }
 
 func parseResults(text string) (*results, error) {
-	r := &results{setup: map[string]string{}, values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{}}
+	r := &results{
+		setup: setup{}, setups: map[string]setup{},
+		values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{},
+	}
 	for line := range strings.Lines(text) {
 		if err := r.add(strings.TrimSpace(line)); err != nil {
 			return nil, fmt.Errorf("the results' line %q: %w", strings.TrimSpace(line), err)
 		}
+	}
+
+	if _, measured := r.setups[operatorOrder]; measured {
+		from, to := turn{scenario: observersFirst, system: etcd.system}, turn{scenario: operatorOrder, system: etcd.system}
+		r.values[to] = r.values[from]
+		r.failures[to] = r.failures[from]
 	}
 	return r, nil
 }
@@ -52,7 +66,7 @@ func (r *results) add(line string) error {
 	if rest, failed := strings.CutPrefix(line, "--- FAIL: "); failed {
 		name, outcome, _ := strings.Cut(rest, " ")
 		t := turnOf(name)
-		r.rounds[t]++
+		r.addRound(t)
 		r.failures[t] = outcome
 		return nil
 	}
@@ -67,7 +81,7 @@ func (r *results) add(line string) error {
 		return errors.New("want a name, a count, and pairs of a value and a unit")
 	}
 	t := turnOf(fields[0])
-	r.rounds[t]++
+	r.addRound(t)
 	if r.values[t] == nil {
 		r.values[t] = map[string][]float64{}
 	}
@@ -81,6 +95,13 @@ func (r *results) add(line string) error {
 		}
 	}
 	return nil
+}
+
+func (r *results) addRound(t turn) {
+	r.rounds[t]++
+	if t != operatorTurn {
+		r.setups[t.scenario] = maps.Clone(r.setup)
+	}
 }
 
 func turnOf(name string) turn {

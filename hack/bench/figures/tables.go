@@ -12,8 +12,8 @@ import (
 // blocks returns the Markdown for each marker. A block without results is empty.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
-		"setup":      r.machine() + r.versions(),
-		"machine":    r.machine(),
+		"setup":      r.describe(setup.machine) + r.describe(setup.versions),
+		"machine":    r.describe(setup.machine),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
 		"operator":   r.operator(),
@@ -24,13 +24,35 @@ func (r *results) blocks() map[string]string {
 	return blocks
 }
 
-func (r *results) machine() string {
-	s := r.setup
+// describe returns each distinct sentence about the runs that the results are from.
+func (r *results) describe(sentence func(setup) string) string {
+	var all []string
+	for _, s := range r.setups {
+		all = append(all, sentence(s))
+	}
+	slices.Sort(all)
+	return strings.Join(slices.Compact(all), "")
+}
+
+// withVersion adds a last cell to a line of a table, if the results are of several versions.
+func (r *results) withVersion(line []string, cell string) []string {
+	versions := map[string]bool{}
+	for _, s := range r.setups {
+		versions[s["quorum"]] = true
+	}
+	if len(versions) > 1 {
+		return append(line, cell)
+	}
+	return line
+}
+
+func (r *results) version(of row) string { return r.setups[of.scenario]["quorum"] }
+
+func (s setup) machine() string {
 	return fmt.Sprintf("Version %s was measured on %s cores (%s), with Linux %s and %s.\n", s["quorum"], s["cores"], s["cpu"], s["linux"], s["filesystem"])
 }
 
-func (r *results) versions() string {
-	s := r.setup
+func (s setup) versions() string {
 	return fmt.Sprintf("The peers are etcd %s, NATS %s and hashicorp/raft %s, and the Kafka client is franz-go %s. Go %s built the quorum.\n",
 		s["etcd"], s["nats"], s["hashicorp-raft"], s["franz-go"], s["go"])
 }
@@ -68,21 +90,23 @@ func (r *results) table(t table) string {
 			line = append(line, r.cell(each, c))
 			rounds = max(rounds, r.rounds[turn{scenario: each.scenario, system: c.system}])
 		}
-		if rounds > 0 {
-			lines = append(lines, append(line, strconv.Itoa(rounds)))
+		if slices.ContainsFunc(line[1:], func(cell string) bool { return cell != notMeasured }) {
+			lines = append(lines, r.withVersion(append(line, strconv.Itoa(rounds)), r.version(each)))
 		}
 	}
-	return markdown(append(head, "Rounds"), lines, 1)
+	return markdown(r.withVersion(append(head, "Rounds"), "Version"), lines, 1)
 }
 
 func (r *results) highlights() string {
 	var lines [][]string
 	for _, h := range highlights {
 		if text := r.cell(h.row, h.ours); text != notMeasured {
-			lines = append(lines, []string{h.row.label, h.ours.client, text, r.cell(h.row, etcd), r.cell(h.row, nats)})
+			line := []string{h.row.label, h.ours.client, text, r.cell(h.row, etcd), r.cell(h.row, nats)}
+			lines = append(lines, r.withVersion(line, r.version(h.row)))
 		}
 	}
-	return markdown([]string{"Measurement", "Our client", "quorum", "etcd", "NATS"}, lines, 2)
+	head := []string{"Measurement", "Our client", "quorum", "etcd", "NATS"}
+	return markdown(r.withVersion(head, "Version"), lines, 2)
 }
 
 // deficit is a figure in which a peer is better.
@@ -101,7 +125,7 @@ func (r *results) deficits(of row) []deficit {
 	for _, own := range of.columns {
 		for _, peer := range of.columns {
 			theirs, compared := r.median(of, peer.system)
-			if own.client == "" || peer.client != "" || !compared || theirs <= 0 {
+			if own.client == "" || peer.client != "" || peer == floor || !compared || theirs <= 0 {
 				continue
 			}
 			value, measured := r.median(of, own.system)
@@ -150,9 +174,11 @@ func (r *results) behind() string {
 		if !math.IsInf(d.factor, 1) {
 			factor = fmt.Sprintf("%.1f", d.factor)
 		}
-		lines = append(lines, []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor})
+		line := []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor}
+		lines = append(lines, r.withVersion(line, r.version(d.row)))
 	}
-	return markdown([]string{"Measurement", "Our client", "Best peer", "quorum", "Peer", "Factor"}, lines, 3)
+	head := []string{"Measurement", "Our client", "Best peer", "quorum", "Peer", "Factor"}
+	return markdown(r.withVersion(head, "Version"), lines, 3)
 }
 
 func (r *results) operator() string {

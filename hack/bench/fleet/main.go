@@ -9,6 +9,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -27,10 +28,11 @@ const markPrefix = "marks/"
 
 // report has the same fields as fleetReport in the benchmark.
 type report struct {
-	Current int           // readers that have the mark
-	Dials   int64         // of all readers so far
-	Pause   time.Duration // the writer's longest since the previous report
-	Stale   time.Duration // the longest time from a mark until a reader had it, of those that arrived since the previous report
+	Current    int           // readers that have the mark
+	Dials      int64         // of all readers so far
+	Handshakes int64         // the dials in which a member has computed a TLS handshake
+	Pause      time.Duration // the writer's longest since the previous report
+	Stale      time.Duration // the longest time from a mark until a reader had it, of those that arrived since the previous report
 
 	Direct, Spread map[string]int // the dials by member: to its own address, and through -service
 }
@@ -44,8 +46,7 @@ type library struct {
 }
 
 var libraries = map[string]library{
-	"table":    {read: readTable, open: openTable},
-	"franz-go": {read: consume, open: openTable},
+	"table": {read: readTable, open: openTable},
 }
 
 func main() {
@@ -56,7 +57,7 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	name := flag.String("library", "table", "table, franz-go, or etcd if built with that tag")
+	name := flag.String("library", "table", "table, or etcd if built with that tag")
 	properties := flag.String("properties", "", "the `FILE` with the TLS settings")
 	bootstrap := flag.String("bootstrap", "", "the voters' client addresses, separated by commas")
 	readers := flag.Int("readers", 0, "how many readers to run; 0 runs the writer")
@@ -95,7 +96,12 @@ func run(ctx context.Context) error {
 
 // startReaders starts all readers at once. Each has its own Client and source address, as a sidecar has.
 func startReaders(ctx context.Context, l library, shared *client.Client, routes *router, n int) func(mark int64) report {
-	var dials atomic.Int64
+	var dials, handshakes atomic.Int64
+	shared.Security.TLS.VerifyConnection = func(tls.ConnectionState) error { // after the usual verification
+		handshakes.Add(1)
+		return nil
+	}
+
 	var stale longest
 	marks := make([]atomic.Int64, n)
 	for i := range n {
@@ -118,7 +124,7 @@ func startReaders(ctx context.Context, l library, shared *client.Client, routes 
 		}()
 	}
 	return func(mark int64) report {
-		r := report{Dials: dials.Load(), Stale: stale.take()}
+		r := report{Dials: dials.Load(), Handshakes: handshakes.Load(), Stale: stale.take()}
 		r.Direct, r.Spread = routes.counts()
 		for i := range marks {
 			if marks[i].Load() >= mark {

@@ -2,11 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"net"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
@@ -32,35 +27,4 @@ func openTable(ctx context.Context, c *client.Client) (func(context.Context, str
 		_, err := table.Put(ctx, key, []byte("value"))
 		return err
 	}, err
-}
-
-// consume runs a franz-go consumer with its default settings. Unlike a table, it receives all writes.
-func consume(ctx context.Context, c *client.Client, got func(key string)) error {
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // franz-go's default, which it does not apply to a custom dialer
-		defer cancel()
-		plain, err := c.Dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		config := c.Security.TLS.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(address)
-		conn := tls.Client(plain, config)
-		if err := conn.HandshakeContext(ctx); err != nil {
-			_ = plain.Close()
-			return nil, err
-		}
-		return conn, nil
-	}
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap...), kgo.Dialer(dial), kgo.ConsumeTopics("__cluster_metadata"))
-	if err != nil {
-		return err
-	}
-	defer kafka.Close()
-	for ctx.Err() == nil {
-		for record := range kafka.PollFetches(ctx).RecordsAll() { // franz-go retries after the errors that it reports
-			got(string(record.Key))
-		}
-	}
-	return ctx.Err()
 }
