@@ -210,7 +210,7 @@ linters:
       - {path: '(^|/)(quorum/server|controllers/podrunner|internal/testing/embedded)/', linters: [containedctx, contextcheck]}
       # a client's session outlives the calls that start its handshakes
       - {path: 'quorum/client/session\.go', linters: [containedctx]}
-      - {path: 'quorum/client/', text: '->open`', linters: [contextcheck]}
+      - {path: 'quorum/client/', text: '->(open|startStandby)`', linters: [contextcheck]}
       - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and an unwrapped io.EOF
       - {path: 'quorum/(server/fatal|raft/ready)\.go', linters: [errname]} # Fatal reads better, and raft's is released
       # these may read the real clock; everything else takes the instant as an argument
