@@ -129,10 +129,11 @@ func (r *Replica) advanceHistory() {
 		switch {
 		case r.now >= y.lagEnds, r.isOutgrown(y):
 			r.dir.AdvanceHistory(y.end)
+			s.shortened = nil
 		case needsSpace:
 			r.dir.AdvanceHistory(y.end)
 			s.shortened = new(y)
-		default:
+		case !r.nearReserve(): // otherwise the next snapshot can still end this lag
 			s.shortened = nil
 		}
 	}
@@ -148,7 +149,8 @@ func (r *Replica) reviewShortenedHistory() {
 	}
 
 	nextSnapshot := s.newest.Size + r.cfg.Snapshots.growth(s.newest.Size)
-	if !r.nearReserve() || r.free >= r.lagRoom()+nextSnapshot {
+	idle := len(s.young) == 0 && s.making == nil && s.download == nil
+	if !r.nearReserve() || (idle && r.free >= r.lagRoom()+nextSnapshot) {
 		s.shortened = nil
 	}
 }

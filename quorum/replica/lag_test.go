@@ -237,6 +237,34 @@ func TestLagNeedsOnlyItsOwnRoom(t *testing.T) {
 	}
 }
 
+func TestHistoryStaysShortenedWhileEachSnapshotEndsALag(t *testing.T) {
+	d, _ := newLagOnATightDisk(t)
+	d.r.cfg.Snapshots.Lag = 90 * time.Second // so that a lost lag is over before the next snapshot
+	d.r.cfg.Snapshots.Bytes = 20 << 20
+	d.leaveFree(d.r.Dir().Reserve() + 36<<20) // for one more snapshot and its lag, but not for two
+
+	write := func() {
+		d.put(record.None, "more", []byte("v"))
+		d.pass(10 * time.Second)
+	}
+	for range 7 {
+		write()
+	}
+
+	for i := range 20 {
+		if !d.r.Snapshots().HistoryShortened {
+			t.Fatalf("after %d more writes the lag is reported as back", i)
+		}
+		write()
+	}
+
+	d.pass(time.Minute)
+	d.pass(2 * time.Minute)
+	if d.r.Snapshots().HistoryShortened {
+		t.Error("the history is reported as shortened after a whole lag")
+	}
+}
+
 // A download that fails for lack of space leaves the disk above its reserve, so that cannot end the lag.
 func TestDownloadEndsTheLagOnATightDisk(t *testing.T) {
 	id, content := leaderSnapshot(t)
