@@ -214,6 +214,23 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 	wantFiles(t, dir, "a=1")
 }
 
+func TestRepairKeepsTheFilesOfATakeoverThatFailedLate(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=old")
+	must(t, os.RemoveAll(dir))
+
+	// The top-level link "." cannot be created, which fails the write after it has switched ..data.
+	if changed, err := d.Write(filesOf("./b=", "a=new"), Origin{}); !changed || err == nil {
+		t.Fatalf("changed %t, %v; want a change and an error", changed, err)
+	}
+
+	_, _ = d.Repair(later()) // it fails at the same link
+	if data, err := os.ReadFile(filepath.Join(dir, "a")); string(data) != "new" {
+		t.Errorf("the file has %q, %v; want new", data, err)
+	}
+}
+
 // later is a time at which the metadata of the files that exist now can be trusted.
 func later() time.Time { return time.Now().Add(time.Minute) }
 

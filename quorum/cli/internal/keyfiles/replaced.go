@@ -41,18 +41,19 @@ func leadsTo(name string, file fs.FileInfo) bool {
 }
 
 // takeOver opens the name as a new process would, so it trusts no file of a copy and refuses a
-// foreign directory, and writes the files there. After a failure the Dir is still Replaced, and
-// knows which files it should have. A success always counts as a change, because a program may have
-// found other files meanwhile.
+// foreign directory, and writes the files there. After a failure that has changed no file, the Dir
+// is still Replaced, and knows which files it should have. A success always counts as a change,
+// because a program may have found other files meanwhile.
 func (d *Dir) takeOver(files []File, origin Origin) (changed bool, err error) {
 	d.unlock() // a copy made of hard links has the same lock file
 	next, err := Open(d.root.Name())
 	if err != nil {
 		return false, err
 	}
-	if changed, err := next.write(files, origin); err != nil {
+	changed, err = next.write(files, origin)
+	if err != nil && !changed {
 		next.Close()
-		return changed, err
+		return false, err
 	}
 
 	d.Close()
@@ -60,5 +61,5 @@ func (d *Dir) takeOver(files []File, origin Origin) (changed bool, err error) {
 	d.current, d.spare = next.current, next.spare
 	d.origin, d.knowsPrefix = next.origin, next.knowsPrefix
 	d.identity.Store(next.identity.Load())
-	return true, nil
+	return true, err
 }
