@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
+	"github.com/kraft-operator/kraft-operator/internal/testing/runner"
 )
 
 var released = flag.String("released", "47ad2c2", "commit of the first release, which later ones must be able to follow and to go back to")
@@ -91,4 +92,34 @@ func TestTheFirstReleaseIsToldOfAnAccessFile(t *testing.T) {
 	if out, err := run.CombinedOutput(); run.ProcessState.ExitCode() <= 0 || !strings.Contains(string(out), "unknown flag: --access-file") {
 		t.Errorf("with the flag the first release ended with %v, want it to refuse the flag:\n%s", err, out)
 	}
+}
+
+// Members turn away a client that names another cluster ID in ApiVersions 5, and a restore changes
+// that ID. Release 0.9.0 is the last one from before this check.
+func TestReleasedClientFollowsARestore(t *testing.T) {
+	old := need.Release(t.Context(), t, "deffcaee", "./quorum", t.TempDir())
+	q := start(t, 1)
+	p, _ := q.settled()
+	server := "--bootstrap-server=" + p.client()
+	watch := runner.Start(t, filepath.Join(t.TempDir(), "watch.log"), exec.Command(old, "watch", server))
+	putAndWatch := func(value string) {
+		t.Helper()
+		if out, err := exec.Command(old, "put", "key", value, server).CombinedOutput(); err != nil {
+			t.Fatalf("put %s: %v\n%s", value, err, out)
+		}
+		watch.Says(t, "key\t"+value)
+	}
+	putAndWatch("before")
+
+	backup := t.TempDir()
+	command(t, "backup", "run", backup, "--once", "--bootstrap-controller", p.controller())
+	p.kill()
+	if err := os.RemoveAll(p.data()); err != nil {
+		t.Fatal(err)
+	}
+	command(t, "restore", backup, "--config", p.config())
+	p.start()
+	q.settled()
+
+	putAndWatch("after")
 }
