@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -40,6 +41,11 @@ head -c 1500000 /dev/zero | tr '\0' x | quorum put ${P}large --value-file -
 	oddMistakes = `for key in "${keys[@]}"; do quorum put "$P$key" wrong; quorum put "$P${key}2" new; done
 for key in a/b $'\xff' empty tabs large; do quorum delete "$P$key"; done
 `
+	smallVolume = "mkdir orders && mount -t tmpfs -o size=32m tmpfs orders\n"
+	oneKey      = "quorum put ${P}a good\n"
+	fill        = `quorum put ${P}a wrong
+for n in {1..40}; do head -c 900000 /dev/urandom | quorum put ${P}fill$n --value-file - --timeout 3s || break; done
+`
 	startClone = `configure clone 919
 quorum restore /mnt/backups/orders --config clone.properties --to-time "$(cat good-time)" && serve clone 919
 `
@@ -56,13 +62,23 @@ func TestPageRepairsRestoreEveryKey(t *testing.T) {
 	for name, row := range map[string]struct {
 		steps                  []string // only the last may write
 		prefix, good, mistakes string
+		setup                  string // runs before the quorum is formatted
+		review                 string // runs before the last step
 	}{
 		"standalone": {steps: standalone, prefix: "app/", good: oddKeys, mistakes: oddMistakes},
 		"Kubernetes": {steps: kubernetes, prefix: "flags/", good: oddKeys, mistakes: oddMistakes},
 		"all keys deleted": {
 			steps: kubernetes, prefix: "flags/", good: "quorum put flags/a 1\n", mistakes: "quorum delete flags/a\n",
 		},
-		"only new keys": {steps: kubernetes, prefix: "flags/", mistakes: "quorum put flags/a=b 1\n"},
+		"only new keys":       {steps: kubernetes, prefix: "flags/", mistakes: "quorum put flags/a=b 1\n"},
+		"standalone and full": {steps: standalone, prefix: "app/", setup: smallVolume, good: oneKey, mistakes: fill},
+		"Kubernetes and full": {steps: kubernetes, prefix: "flags/", setup: smallVolume, good: oneKey, mistakes: fill},
+		"a key is left as it is": {
+			steps: kubernetes, prefix: "flags/",
+			good:     "quorum put flags/a ''; quorum put flags/keep2 'v '\n",
+			mistakes: "quorum put flags/keep new; state >good; quorum put flags/a 2; quorum put flags/keep2 2\n",
+			review:   regexp.MustCompile("LC_ALL=C sed [^`]*").FindString(readPage(t, "backup.md")) + "\n",
+		},
 		"files": {
 			steps: scriptsBelow(t, "backup.md", "Repair files in one transaction"), prefix: "flags/",
 			good:     "mkdir f; printf '\\0\\xff' >f/a; touch 'f/b c'; quorum apply f --prefix flags/\n",
@@ -78,7 +94,7 @@ func TestPageRepairsRestoreEveryKey(t *testing.T) {
 					t.Fatalf("%s, the keys differ from the %s ones:\n%s", when, file, got)
 				}
 			}
-			term.paste(t, keysSetup+"quorum put other 1\nP="+row.prefix+"\n"+row.good+`state >good
+			term.paste(t, row.setup+keysSetup+"quorum put other 1\nP="+row.prefix+"\n"+row.good+`state >good
 quorum backup run /mnt/backups/orders --interval 1s --bootstrap-controller 127.0.0.1:9093 2>backup.log &
 until quorum restore /mnt/backups/orders --dry-run; do sleep 0.5; done
 good=$(date --rfc-3339=ns)
@@ -87,7 +103,7 @@ until quorum restore /mnt/backups/orders --to-time "$good" --dry-run; do quorum 
 `)
 
 			// The backup does not cover this time, and there is no clone. Files of an earlier repair are left.
-			term.paste(t, "echo 2001-01-01T00:00:00Z >good-time; touch before.txt; echo other >repair.txt\n")
+			term.paste(t, "echo 2001-01-01T00:00:00Z >good-time; touch before.txt; echo other | tee delete.txt >repair.txt\n")
 			term.paste(t, strings.Join(row.steps, ""))
 			wantState("wrong", "after a failed export")
 
@@ -97,9 +113,31 @@ until quorum restore /mnt/backups/orders --to-time "$good" --dry-run; do quorum 
 				t.Errorf("the steps show no difference:\n%.1000s", shown)
 			}
 			wantState("wrong", "before the last step")
-			term.paste(t, row.steps[last])
+			term.paste(t, row.review+row.steps[last])
 			wantState("good", "after the repair")
 		})
+	}
+}
+
+func TestPageRepairRefusesAnotherQuorumOnItsPort(t *testing.T) {
+	if !inNetlab(t) {
+		return
+	}
+
+	term := openTerminal(t, "repair", t.TempDir())
+	term.paste(t, keysSetup+`quorum put app/a good
+configure other 1909
+quorum format --cluster-id other --config other.properties --standalone && serve other 1909
+quorum backup run /mnt/backups/orders --interval 1s --bootstrap-controller 127.0.0.1:9093 2>backup.log &
+until quorum restore /mnt/backups/orders --dry-run; do sleep 0.5; done
+`)
+
+	output := term.paste(t, strings.Join(scriptsBelow(t, "standalone.md", "Go back in time"), ""))
+	if !strings.Contains(output, "Another quorum") {
+		t.Errorf("the steps do not name the cause:\n%s", output)
+	}
+	if got := term.paste(t, "quorum get app/a\n"); got != "good\n" {
+		t.Errorf("the healthy key is %q, want good", got)
 	}
 }
 
@@ -121,12 +159,7 @@ func TestPageCounterWithANewline(t *testing.T) {
 // scriptsBelow returns the sh blocks between a heading of a page and the next one.
 func scriptsBelow(t *testing.T, name, heading string) (scripts []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
+	_, section, _ := strings.Cut(readPage(t, name), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	for _, match := range fencedBlock.FindAllStringSubmatch(section, -1) {
 		if match[1] == "sh" {
@@ -137,4 +170,13 @@ func scriptsBelow(t *testing.T, name, heading string) (scripts []string) {
 		t.Fatalf("%s has no commands below %q", name, heading)
 	}
 	return scripts
+}
+
+func readPage(t *testing.T, name string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
 }
