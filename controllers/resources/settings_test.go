@@ -93,7 +93,11 @@ func TestDefaultsRenderOnlyKeysOfEveryRelease(t *testing.T) {
 
 func TestSettingsNeedAnImageThatKnowsThem(t *testing.T) {
 	releases := []*status.Member{
-		{Version: "dev"}, {Version: "dev", Features: []string{status.FeatureVoters}}, {Version: "0.3.0"}, {Version: "0.8.0"}, {Version: "0.9.0"},
+		{Version: "dev"},
+		{Version: "dev", Features: []string{status.FeatureVoters}},
+		{Version: "0.3.0"},
+		{Version: "0.8.0"},
+		{Version: "0.9.0"},
 		{Version: "0.10.0"},
 	}
 	for spec, oldest := range map[string]int{

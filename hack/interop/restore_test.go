@@ -48,7 +48,8 @@ func TestRunningClientsFollowARestoreAndARecovery(t *testing.T) {
 	}
 	awaitProgress := func(when string) {
 		t.Helper()
-		for pattern, processes := range map[string]map[string]*process{"ok\n": writers, "record ": readers} {
+		const wrote, read = "ok\n", "record "
+		for pattern, processes := range map[string]map[string]*process{wrote: writers, read: readers} {
 			for name, p := range processes {
 				before := strings.Count(p.Text(), pattern)
 				eventually(t, time.Minute, func() string {
