@@ -18,6 +18,8 @@ type watchable interface {
 	watch(ctx context.Context, c *cluster, leader *member) (reading, error)
 }
 
+var _ watchable = quorum{}
+
 func (q quorum) watch(_ context.Context, c *cluster, leader *member) (reading, error) {
 	if q.tables {
 		return q.watchPrefixes(c, leader, 1, &traffic{}), nil
