@@ -193,7 +193,7 @@ PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
-	$(WITH_ENVTEST) $(QUICK_BUILD) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
+	$(WITH_ENVTEST) $(QUICK_BUILD) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
 
 REALTIME_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=dist --exclude-dir='.?*' '^func TestRealTime' .)))
 .PHONY: test-realtime

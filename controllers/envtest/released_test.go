@@ -32,6 +32,9 @@ const (
 	release090 = "deffcaee"
 )
 
+// withBuild leaves a busy machine time to compile a release with its own Kubernetes libraries.
+const withBuild = SpecTimeout(20 * time.Minute)
+
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
 // of release 0.1.0 wrote, after an upgrade from image a to b and after scaling the observers from 2 to
 // 1. The members run, but no operator does.
@@ -150,7 +153,7 @@ var _ = Describe("The released operator", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims), "no disk is made, and none is deleted")
 		writes.expectAllKept(ctx, mq)
-	}, SpecTimeout(10*time.Minute), slow)
+	}, withBuild, slow)
 })
 
 var _ = Describe("A quorum of a released operator", func() {
@@ -220,8 +223,8 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		expectUntouched(0)
 		writes.expectAllKept(ctx, mq)
 	},
-		Entry("from 0.2.0", release020, SpecTimeout(10*time.Minute), slow),
-		Entry("from 0.8.0", release080, SpecTimeout(10*time.Minute), slow),
-		Entry("from 0.9.0", release090, SpecTimeout(10*time.Minute), slow),
+		Entry("from 0.2.0", release020, withBuild, slow),
+		Entry("from 0.8.0", release080, withBuild, slow),
+		Entry("from 0.9.0", release090, withBuild, slow),
 	)
 })
