@@ -82,6 +82,7 @@ func TestAReaderGetsOnlyACurrentEndFromARelay(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 1, 1)
 			time.Sleep(5 * time.Second)
+			synctest.Wait()
 			req := offsetRequest(wire.TimestampLatest, false)
 			req.Version = 5
 			r, got := c.recordedRequest(c.members[1], req)
@@ -116,6 +117,7 @@ func TestAFailedForwardGivesNoProducerID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 2)
 		time.Sleep(5 * time.Second)
+		synctest.Wait()
 		c.killMember(c.members[0])
 
 		// The target does not lead, and cannot reach a leader either.
@@ -138,6 +140,7 @@ func TestOnlyTheLeadersHighWatermarkMakesAStaleReadFresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		time.Sleep(5 * time.Second)
+		synctest.Wait()
 		c.killMember(c.members[0])
 		m := c.members[1]
 		current := raft.Header{Epoch: m.view().Election.Epoch}
@@ -152,6 +155,7 @@ func TestOnlyTheLeadersHighWatermarkMakesAStaleReadFresh(t *testing.T) {
 			"an earlier epoch":  {response: raft.FetchResponse{Header: raft.Header{Epoch: current.Epoch - 1}}},
 		} {
 			time.Sleep(time.Second)
+			synctest.Wait()
 			c.onLoop(m, func(l *Loop) { l.Replied(transport.Reply{Outcome: raft.Outcome{Response: test.response}}) })
 			if age := m.process.describeCopy().Age; (age < time.Second) != test.fresh {
 				t.Errorf("after a response with %s, the data is %v old; want it fresh: %t", name, age, test.fresh)
@@ -182,6 +186,7 @@ func TestLateMessagesDoNotChangeTheListOfMembers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 1, 1)
 			time.Sleep(5 * time.Second)
+			synctest.Wait()
 			m := c.members[test.at]
 			want := m.view().Nodes(config.Client)
 

@@ -53,6 +53,7 @@ func TestAFetchThatDoesNotWaitIsCheckedLikeAnyOther(t *testing.T) {
 				defer close(release)
 				go func() { _ = m.process.Post(func(*Loop) { <-release }) }()
 				time.Sleep(15 * time.Second)
+				synctest.Wait()
 			}
 
 			resp := mustAsk[*kmsg.FetchResponse](c, m, pinned{Request: req, version: 12})
@@ -100,6 +101,7 @@ func TestAPeerWithOtherCommittedRecordsIsRefusedAtItsHandshake(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		c.mayErr = true
 		m := c.leader()
+		synctest.Wait()
 		address, _ := raft.Find(m.process.advertised, config.Controller)
 		codec := *m.process.codecs.controller
 		codec.Self = &wire.Introduction{ClusterID: testCluster, Key: raft.ReplicaKey{ID: 1000}}
