@@ -71,6 +71,17 @@ func TestAStoppingLeaderDrainsObserversAfterItHasResigned(t *testing.T) {
 	}
 }
 
+// When all voters stop, a successor that loses its majority before its first commit serves no observer.
+func TestAStoppingVoterStaysForTheFirstCommitOfANewLeader(t *testing.T) {
+	m, _ := nodeOf(t, ElectionState{Epoch: 3, Leader: None, Voted: testKey(1)})
+	do(m, Shutdown{})
+
+	ask(t, m, begin(2, 4, testEndpoints(2)))
+	if n := m.node; n.role != Follower || n.stopped {
+		t.Errorf("the role is %v and stopped is %t, want a follower that still runs", n.role, n.stopped)
+	}
+}
+
 func TestAStoppingSoleVoterWaitsForItsObserver(t *testing.T) {
 	m, n, seen := aheadOfObserver(t, 1)
 	if do(m, Shutdown{}).ready.Stopped {

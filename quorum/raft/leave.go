@@ -149,8 +149,8 @@ func (n *Node) leave() {
 
 // maybeStop decides whether a replica that is shutting down may exit. An observer or a follower exits
 // at once. A former leader first answers its pending writes, measures how long its handoff has interrupted
-// writes, and drains its observers unless a successor has committed. Every replica exits at the shutdown
-// deadline.
+// writes, and drains its observers unless a successor has committed. A voter that has stayed for an election also
+// stays for the first commit of its winner. Every replica exits at the shutdown deadline.
 func (n *Node) maybeStop() {
 	if !n.stopping() || n.stopped {
 		return
@@ -161,7 +161,10 @@ func (n *Node) maybeStop() {
 		case n.role == Leader && !n.alone():
 			return
 		case n.electable() && !n.alone() && n.role != Follower:
+			n.awaitsSuccessor = true
 			return // there is no leader yet, and the election may need this replica's vote
+		case n.awaitsSuccessor && n.role == Follower && !n.knowsCommitInEpoch():
+			return // until the new leader has committed, it cannot serve the last records to the backup
 		case len(n.proposals.held) > 0 || len(n.proposals.appended) > 0:
 			return
 		case n.handoff.status.Phase == HandoffResigned && n.handoff.status.From == n.cfg.Self.ID && n.role == Follower:
@@ -180,4 +183,10 @@ func (n *Node) maybeStop() {
 	n.proposals.failAll(n)
 	n.stopped = true
 	n.ready.Stopped = true
+}
+
+// knowsCommitInEpoch reports whether this replica has a committed record of the current epoch.
+func (n *Node) knowsCommitInEpoch() bool {
+	start, ok := n.log.startOf(n.state.Epoch)
+	return ok && n.highWatermark > start
 }

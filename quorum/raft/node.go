@@ -69,17 +69,19 @@ type Node struct {
 	// election is when the replica campaigns next. On a follower it is the fetch timer; a leader does not use it.
 	election Instant
 
-	follower  followerState // used only as Follower
-	fetch     fetchState    // used in every role but Leader
-	download  *download     // a follower's snapshot download; nil if there is none
-	tally     tally         // the votes collected as Prospective or Candidate
-	hold      Hold
-	campaign  campaign
-	leader    *leaderState    // nil in every role but Leader
-	led       *lastLeadership // nil if this process has committed nothing as the leader
-	resigned  resignedState
-	proposals proposals
-	handoff   handoffState
+	follower followerState // used only as Follower
+	fetch    fetchState    // used in every role but Leader
+	download *download     // a follower's snapshot download; nil if there is none
+	tally    tally         // the votes collected as Prospective or Candidate
+	hold     Hold
+	campaign campaign
+	leader   *leaderState    // nil in every role but Leader
+	led      *lastLeadership // nil if this process has committed nothing as the leader
+	// awaitsSuccessor is set once a shutdown has had to wait for an election.
+	awaitsSuccessor bool
+	resigned        resignedState
+	proposals       proposals
+	handoff         handoffState
 
 	conns           []conn
 	addrs           addrbook.Book
