@@ -19,6 +19,9 @@ const (
 	// preStop sleep and a handoff, it fits into a Pod's default grace period.
 	tableDrainTime  = 30 * time.Second
 	drainCheckEvery = 100 * time.Millisecond
+	// voteTimeAfterWait is how long a voter that has waited for Tables still stays for an election.
+	// When all members stop, the waiting voters lead in turn, and that must not delay the last exit.
+	voteTimeAfterWait = 3 * time.Second
 )
 
 type shutdownPhase uint8
@@ -113,6 +116,9 @@ func (l *Loop) endDrain(tablesLeft int, reason string) {
 
 	l.readers.SetDraining(false)
 	left := max(time.Duration(s.deadline-now), time.Millisecond) // the core takes 0 for its default
+	if s.awaitsTables && !l.leads {
+		left = min(left, voteTimeAfterWait)
+	}
 	l.stopReplica(min(l.cfg.ShutdownTimeout, left))
 }
 
