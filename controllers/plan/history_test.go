@@ -212,7 +212,7 @@ func history(draw func(from, to int) int, env environment, plan func(Observation
 			m.commitTakes = time.Duration(draw(1, 15)) * time.Second
 		case 21: // a second operator plans on the same state, and acts after the first one's next reconcile
 			for _, a := range m.plan(m.observe()).Actions {
-				if isVote(a) || is[ParkClaim](a) || is[RecordReplacement](a) {
+				if changesVoters(a) || is[ParkClaim](a) || is[RecordReplacement](a) {
 					m.late = append(m.late, lateAction{a, m.now.Add(2 * time.Second)})
 				}
 			}

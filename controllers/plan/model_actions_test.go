@@ -20,14 +20,12 @@ func (m *model) apply(a Action) {
 	if add, ok := a.(AddVoter); ok && m.claims[m.pods[add.NodeID].Claim].Parked {
 		m.fail("voter %d is asked to join on a claim that is parked", add.NodeID)
 	}
-	if m.slow > 0 && isVote(a) {
+	if m.slow > 0 && changesVoters(a) {
 		m.slow, m.late = 0, append(m.late, lateAction{a, m.now.Add(m.slow)})
 		return
 	}
 	m.arrive(a)
 }
-
-func isVote(a Action) bool { return is[AddVoter](a) || is[RemoveVoter](a) }
 
 func is[T Action](a Action) bool { _, ok := a.(T); return ok }
 
