@@ -148,7 +148,7 @@ func (s *Scheduler) ToVoter(conn *transport.Conn, size int) transport.Pacing {
 func (s *Scheduler) begin(t *transfer, conn *transport.Conn, size int) transport.Pacing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	conn.Position = transport.QueuePosition{} // its next request queues anew
+	conn.Position = transport.QueuePosition{} // its next request gets a new position
 	t.begin(size, conn.Delivered)
 	p := transport.Pacing{Done: func() { s.end(t) }}
 	if s.link.needsParts(t.lane) {
