@@ -30,12 +30,7 @@ func (m *model) reconcile(works int) Step {
 	}
 	m.memory = Remember(o)
 	m.rememberExpansions(o)
-	for _, p := range o.Pods { // as status.members
-		if m.memory.PodRevisions == nil {
-			m.memory.PodRevisions = map[string]string{}
-		}
-		m.memory.PodRevisions[p.Claim] = p.Revision
-	}
+	m.rememberMembers(o)
 	m.memory.Bootstrapped = m.memory.Bootstrapped || (o.View != nil && o.View.Committed)
 	m.drains.informed = o.View != nil && len(o.View.Voters) > 0
 	var results Results
@@ -64,6 +59,23 @@ func (m *model) reconcile(works int) Step {
 	m.maybeDrain()
 	m.tick()
 	return s
+}
+
+// rememberMembers keeps what the operator reads back from status.members.
+func (m *model) rememberMembers(o Observation) {
+	m.memory.Voters = nil
+	for _, member := range Members(o) {
+		if member.Voter {
+			m.memory.Voters = append(m.memory.Voters, member.NodeID)
+		}
+	}
+
+	if m.memory.PodRevisions == nil {
+		m.memory.PodRevisions = map[string]string{}
+	}
+	for _, p := range o.Pods {
+		m.memory.PodRevisions[p.Claim] = p.Revision
+	}
 }
 
 const everything = 1000 // argument of reconcile for a reconcile in which all actions succeed
