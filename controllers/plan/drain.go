@@ -69,12 +69,16 @@ func drainWaitEnd(o Observation, b PoolBudget) time.Time {
 	}
 	var until time.Time
 	for _, m := range members(o) {
-		switch p := m.pod; {
-		case v1alpha1.Pool(m.id) != b.Pool:
-		case p == nil:
-			if m.missing(o) && o.replacesPod(m) && !o.overQuota(m) { // the creation is retried
-				until = latest(until, b.ClosedUntil)
-			}
+		lacksPod := v1alpha1.Pool(m.id) == b.Pool && m.pod == nil && m.missing(o)
+		if lacksPod && o.replacesPod(m) && !o.overQuota(m) { // the creation is retried
+			until = b.ClosedUntil
+		}
+	}
+
+	// The Pod of a member that leaves counts too, because a scale-down can be undone at any time.
+	for i := range o.Pods {
+		switch p := &o.Pods[i]; {
+		case v1alpha1.Pool(p.NodeID) != b.Pool:
 		case p.Terminating:
 			if b.Closed() {
 				until = latest(until, p.TerminatingSince.Add(deletionLag))

@@ -73,6 +73,16 @@ func TestWhenDrainsWait(t *testing.T) {
 	})
 }
 
+func TestUndoingAScaleDownDoesNotOpenThePDB(t *testing.T) {
+	o := quiet(dnsCached, moved(11, 1001), parked(1001))
+	o.Budgets[0].ClosedUntil = now.Add(20 * time.Second)
+
+	actions := Next(o).Actions
+	if !slices.ContainsFunc(actions, is[UnparkClaim]) || slices.ContainsFunc(actions, is[OpenBudget]) {
+		t.Errorf("the actions are %#v, want that the observer stays and its PDB remains closed", actions)
+	}
+}
+
 func TestANewPVCStartsAWaitOnlyForAKnownNodeID(t *testing.T) {
 	o := quiet(dnsCached, noPod(0), noPod(1000))
 	for id, want := range map[int32]bool{0: true, 1000: true, 3: false, 1002: false} {

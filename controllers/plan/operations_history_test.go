@@ -161,8 +161,7 @@ func (h *operations) finish() {
 func (h *operations) checkPace(id int32) {
 	for other, p := range h.pods {
 		samePool := v1alpha1.Pool(other) == v1alpha1.Pool(id)
-		stays := h.claims[p.Claim] != nil && !h.claims[p.Claim].Parked
-		if h.pods[id].keepsServing() && samePool && stays && p.Replacement && h.cachedElsewhere(other) {
+		if h.pods[id].keepsServing() && samePool && p.Replacement && h.cachedElsewhere(other) {
 			h.fail("a drain evicts %d before clients can reach %d\n%s", id, other, h.model)
 		}
 	}
