@@ -16,6 +16,14 @@ const silentAfter = 10 * time.Second
 // set proceed instead, because those have their own safety checks.
 func rolloutOrVoterChange(o Observation) (Step, bool) {
 	s, ok := rollout(o)
+
+	// Neither of two voters can be restarted, so the user needs to know what their change waits for.
+	if s.Reason == v1alpha1.ReasonQuorumAtStake && len(o.View.Voters) == 2 {
+		if change, pending := changeVoters(o); pending {
+			return change, true
+		}
+	}
+
 	if s.Stalled {
 		if vote, _ := changeVoters(o); len(vote.Actions) > 0 {
 			return vote, true

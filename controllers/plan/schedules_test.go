@@ -341,6 +341,22 @@ func TestClassDoesNotExist(t *testing.T) {
 	m.endsWith(2, 0, 1, 2, 3, 4)
 }
 
+func TestUpdateOfTwoVotersNamesTheJoinerThatItWaitsFor(t *testing.T) {
+	m := formed(t, 1)
+	m.want.Voters, m.want.Observers = 3, 0
+	for i := 0; i < 100 && len(m.voters()) < 2; i++ {
+		m.reconcile(everything)
+	}
+
+	m.noImage = map[int32]bool{2: true}
+	m.kill(2)
+	m.revision = "r2"
+	m.untilReason(v1alpha1.ReasonJoinerNotReady)
+
+	m.noImage = nil
+	m.endsWith(2, 0, 1, 2)
+}
+
 func TestJoinersCannotPullImage(t *testing.T) {
 	m := formed(t, 3)
 	m.want.Voters, m.noImage = 5, map[int32]bool{3: true, 4: true}
