@@ -148,6 +148,11 @@ func (n *Node) onLateFetch(r FetchResponse) {
 // that position and is flushed.
 func (n *Node) clearMissing() {
 	if n.savedMissing.Offset > 0 && n.flushed == n.log.end && n.reaches(n.savedMissing) {
+		// Forget it in memory too, as a restart would. A position that was stored because of corruption
+		// may be uncommitted, so a leader may still truncate the log below it.
+		if n.missingCommitted == n.savedMissing {
+			n.missingCommitted = OffsetAndEpoch{}
+		}
 		n.savedMissing, n.ready.Lacks = OffsetAndEpoch{}, &OffsetAndEpoch{}
 	}
 }

@@ -167,6 +167,24 @@ func TestAVoterThatLacksCommittedRecordsDoesNotCampaignAtItsStart(t *testing.T) 
 	}
 }
 
+// A member stores the end of its log before it exits because of corruption. That end may be uncommitted.
+func TestARepairedVoterCampaignsAfterItsUncommittedEndIsTruncated(t *testing.T) {
+	m, n := followerOf(t)
+	end := n.log.position()
+	n.missingCommitted, n.savedMissing = end, end
+	do(m, Deadline{})
+
+	respond(m, FetchResponse{Diverging: &OffsetAndEpoch{Offset: 2, Epoch: 6}, HighWatermark: Unknown})
+	if n.reaches(end) {
+		t.Fatalf("the log still ends at %+v", n.log.position())
+	}
+
+	n.now = n.election
+	if do(m, Deadline{}); n.role != Prospective {
+		t.Errorf("without its leader the voter is %s and lacks %+v, want that it campaigns", n.role, n.missingCommitted)
+	}
+}
+
 // After one truncation, a log may still have other records than the leader's below the high watermark.
 func TestADivergedLogLacksCommittedRecordsWhateverItsLength(t *testing.T) {
 	m, n := followerOf(t)
