@@ -13,13 +13,12 @@ import (
 const silentAfter = 10 * time.Second
 
 // rolloutOrVoterChange continues the rollout. If the rollout is stalled, it lets changes of the voter
-// set proceed instead, because those have their own safety checks.
+// set proceed instead, because those have their own safety checks. A rollout of two voters depends
+// on their change, because neither can be restarted, so it reports if that is stalled.
 func rolloutOrVoterChange(o Observation) (Step, bool) {
 	s, ok := rollout(o)
-
-	// Neither of two voters can be restarted, so the user needs to know what their change waits for.
 	if s.Reason == v1alpha1.ReasonQuorumAtStake && len(o.View.Voters) == 2 {
-		if change, pending := changeVoters(o); pending {
+		if change, _ := changeVoters(o); change.Stalled {
 			return change, true
 		}
 	}
@@ -80,15 +79,26 @@ func rollout(o Observation) (Step, bool) {
 		return s, true
 	}
 	followers = withoutWayBack(o, followers, leader)
-	switch {
+	switch blocking := blockingJoiners(o, observers); {
 	case canaryDue(o, observers):
 		return replaceObserver(o, observers)
+	case len(blocking) > 0:
+		return replaceObserver(o, blocking)
 	case len(followers) > 0:
 		return replaceFollower(o, followers)
 	case leader != nil:
 		return replaceLeader(o, *leader)
 	}
 	return replaceObserver(o, observers)
+}
+
+// blockingJoiners returns the outdated members that fail to become the third voter. They get the
+// wanted revision first, because it may be their fix, and neither of two voters can be restarted.
+func blockingJoiners(o Observation, outdated []member) []member {
+	if len(o.View.Voters) != 2 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(outdated), func(m member) bool { return m.observer || !settled(o, m).Stalled })
 }
 
 // settle waits for the last restarted member. Outside a rollout it reports any unhealthy member.

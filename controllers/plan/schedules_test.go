@@ -357,6 +357,22 @@ func TestUpdateOfTwoVotersNamesTheJoinerThatItWaitsFor(t *testing.T) {
 	m.endsWith(2, 0, 1, 2)
 }
 
+func TestFixReachesTheJoinerOfTwoVoters(t *testing.T) {
+	m := formed(t, 1)
+	m.want.Voters = 3
+	for i := 0; i < 100 && len(m.voters()) < 2; i++ {
+		m.reconcile(everything)
+	}
+	m.separates = func(p *modelPod) bool { return p.NodeID == 2 && p.Revision == "r1" }
+	m.kill(2)
+	m.untilReason(v1alpha1.ReasonJoinerNotReady)
+
+	// The observer gets the fix first, so the joiner is not restarted as the canary.
+	m.revision = "r2"
+	m.pods[v1alpha1.FirstObserverID].Revision = "r2"
+	m.endsWith(2, 0, 1, 2)
+}
+
 func TestJoinersCannotPullImage(t *testing.T) {
 	m := formed(t, 3)
 	m.want.Voters, m.noImage = 5, map[int32]bool{3: true, 4: true}
