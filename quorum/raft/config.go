@@ -60,7 +60,7 @@ type LogState struct {
 	// Committed is an offset below which all records were committed before this start; 0 if unknown.
 	Committed int64
 	// Lacks is a committed position that the log had not reached, as the last Ready.Lacks stored it. It is
-	// zero if there is none.
+	// zero if there is none. After corruption it is only an upper bound, which may be uncommitted.
 	Lacks OffsetAndEpoch
 	// Control holds the control records in effect, oldest first. They come from the log, and from the
 	// bootstrap checkpoint (Offset -1) or the newest snapshot (the last offset that it covers).

@@ -6,7 +6,7 @@ import (
 )
 
 // conn tracks the requests to one destination. At most one request is in flight. A role change
-// discards all conns, so that a late outcome matches no request and is ignored.
+// discards all conns, so that a late outcome matches no request.
 type conn struct {
 	id          NodeID
 	to          Endpoint    // where the last request went
@@ -83,7 +83,7 @@ func (n *Node) onReceiving(r Receiving) {
 }
 
 // onOutcome dispatches an outcome to its request's handler. An unknown correlation belongs to a
-// request that has timed out.
+// request that has timed out, or that was sent before a change of role.
 func (n *Node) onOutcome(o Outcome) {
 	i := slices.IndexFunc(n.conns, func(c conn) bool { return c.correlation == o.Correlation })
 	if i < 0 || o.Correlation == 0 {

@@ -59,8 +59,7 @@ type Receiving struct{ Correlation Correlation }
 type Failure uint8
 
 // The failures that a driver can report. A timeout is not among them: the Node detects it itself,
-// after Config.RequestTimeout. From a response that arrives later, it uses only the high watermark
-// and the leader's address.
+// after Config.RequestTimeout. From a response that arrives later, it uses only the high watermark.
 const (
 	NoFailure         Failure = iota
 	Disconnected              // the connection was closed or reset, or could not be established: BROKER_NOT_AVAILABLE

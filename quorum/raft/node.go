@@ -49,7 +49,7 @@ type Node struct {
 	committed     int64 // the largest high watermark that this process has known; records below it are never truncated
 	// missingCommitted is the leader's high watermark if this log does not reach it, else zero. The
 	// replica neither votes for a shorter log nor campaigns with one. This matters after a disk rollback,
-	// when the voters that lack committed records could be a majority.
+	// when the voters that lack committed records could be a majority. It starts as LogState.Lacks.
 	missingCommitted OffsetAndEpoch
 	savedMissing     OffsetAndEpoch // the value of missingCommitted that the driver was last asked to store
 	learnedCommitted bool           // this process has received a high watermark from a leader

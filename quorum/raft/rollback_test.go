@@ -185,6 +185,18 @@ func TestARepairedVoterCampaignsAfterItsUncommittedEndIsTruncated(t *testing.T) 
 	}
 }
 
+func TestReachingTheStoredPositionKeepsALaterHighWatermark(t *testing.T) {
+	m, n := followerOf(t)
+	respond(m, FetchResponse{HighWatermark: 40})
+	n.savedMissing = n.log.position()
+	do(m, Deadline{})
+
+	request := VoteRequest{ClusterID: testCluster, Replica: testKey(3), Voter: testKey(1), Epoch: 8, Last: n.log.position()}
+	if ask(t, m, request).(VoteResponse).Granted {
+		t.Errorf("the voter votes for a log that ends at %+v, although offset 40 is committed", request.Last)
+	}
+}
+
 // After one truncation, a log may still have other records than the leader's below the high watermark.
 func TestADivergedLogLacksCommittedRecordsWhateverItsLength(t *testing.T) {
 	m, n := followerOf(t)
