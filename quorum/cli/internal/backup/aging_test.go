@@ -22,6 +22,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
@@ -46,6 +47,8 @@ func TestNoProcessGrowsWithItsAge(t *testing.T) {
 		backup := w.startBackup(func(o *Options) { o.limits.keepBytes = 8 << 20 }).current()
 		files := w.startSidecar("app/")
 		for round := range young {
+			// Two voters can take turns for a hundred rounds, and the third one's first epochs add connections.
+			w.handOffTo(w.q.Members[round%3])
 			w.age(round)
 		}
 		heap, goroutines := liveHeapByPackage(), runtime.NumGoroutine()
@@ -89,6 +92,19 @@ func (w *world) age(round int) {
 		{Topic: storage.DefaultTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}},
 	}}, func(r kmsg.Response) int16 { return r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode })
 	time.Sleep(7 * time.Second)
+}
+
+func (w *world) handOffTo(m *memquorum.Member) {
+	leader := w.q.Leader()
+	if leader == m {
+		return
+	}
+
+	c := &client.Client{Dial: w.q.Net.Dial}
+	request := status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(m.ID)}}
+	_, err := c.Handoff(w.Context(), leader.Address(config.Admin), request, true)
+	must(w, err)
+	time.Sleep(3 * time.Second) // until all processes follow it
 }
 
 // startSidecar runs the loop of `quorum sync` until the test ends, and returns its directory.
