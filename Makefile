@@ -165,10 +165,12 @@ SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumt
 
 # Each of these tests of the server needs several seconds of CPU time, so test-core runs it instead of test-unit.
 LONG_TESTS = Delivery|AFleetCostsNoElection|QuorumGrowsFromOneVoterUnderWrites|RollingUpdateWhileObserversAndTablesCatchUp
+# The same for the planner. The pattern also matches the simulation's search for planted bugs, which sim-bugs runs.
+LONG_PLAN_TESTS = PlantedBugs.*AreFound|KilledAnywhereInARecovery|TheForecastOfTheLargestUpdateIsComplete
 
 .PHONY: test-unit
-test-unit: ## Run all tests but the operator's envtest suite, the server's long tests and the real-time tests
-	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^Test(Controllers|$(LONG_TESTS))$$' $(SLOW_PACKAGES) ./...
+test-unit: ## Run all tests but the operator's envtest suite, the long tests and the real-time tests
+	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^Test(Controllers|$(LONG_TESTS)|$(LONG_PLAN_TESTS))$$' $(SLOW_PACKAGES) ./...
 
 .PHONY: test-long
 test-long: ## Run the operator's long specs, test-core and test-tools
@@ -179,12 +181,13 @@ test-tools: ## Test the push of an image and the download of an API server; this
 	$(GO_TEST) -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the server's long tests, those of storage, elections and readers with more seeds, and the core's expensive assertions
+test-core: ## Run the long tests of the server and the planner, those of storage, elections and readers with more seeds, and the core's expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
+	$(SELECTED) $(GO_TEST) -timeout=1h ./controllers/plan -run '^Test($(LONG_PLAN_TESTS))$$'
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 # go tool ignores the build flags in GOFLAGS, so it would compile the standard library a second time.
