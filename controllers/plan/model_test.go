@@ -299,13 +299,7 @@ func (m *model) disks() int {
 func (m *model) good() []int32 {
 	return slices.DeleteFunc(m.liveVoters(), func(id int32) bool {
 		since, cut := m.cut[id]
-		longCut := cut && m.now.Sub(since) > m.want.FetchTimeout
-
-		// The log grows by a record each second, but faster while the voter set changes.
-		p := m.pods[id]
-		lacksRecords := m.claims[p.Claim].end+int64(m.want.FetchTimeout/time.Second) < m.end
-		longBehind := lacksRecords && m.now.Sub(p.caughtUp) > m.want.FetchTimeout
-		return m.claimOf(id).full || longCut || longBehind
+		return m.claimOf(id).full || cut && m.now.Sub(since) > m.want.FetchTimeout || m.claims[m.pods[id].Claim].end+int64(m.want.FetchTimeout/time.Second) < m.end
 	})
 }
 
