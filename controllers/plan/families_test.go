@@ -18,9 +18,10 @@ var (
 // longHistories returns the count for a family whose histories take much longer than the others.
 func longHistories() uint64 { return (*histories + 3) / 4 }
 
-// playAll plays this many histories, and reports the first failures.
+// playAll plays this many histories, and reports the first failures. The families run in parallel.
 func playAll(t *testing.T, count uint64, play func(seed uint64) (failure string)) {
 	t.Helper()
+	t.Parallel()
 	failed := 0
 	for i := uint64(0); i < count && failed < 5; i++ {
 		if i > 0 && i%5000 == 0 {
