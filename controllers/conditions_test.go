@@ -85,6 +85,21 @@ func leaderGone(answers []*status.Member) {
 	}
 }
 
+func TestAVoterThatDoesNotConfirmTheLeaderIsNamed(t *testing.T) {
+	for name, change := range map[string]func(*scope, []*status.Member){
+		"it does not respond":    func(_ *scope, a []*status.Member) { a[2] = nil },
+		"it has lost the leader": func(_ *scope, a []*status.Member) { a[2].Leader = nil },
+		"it is an epoch behind":  func(_ *scope, a []*status.Member) { a[2].Leader.Epoch-- },
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := plan.SafeToRestart(trouble(change).obs)
+			if got.Reason != v1alpha1.ReasonQuorumAtStake || !strings.Contains(got.Message, "no confirmation from q-2.") {
+				t.Errorf("got %s: %s, want QuorumAtStake because of q-2", got.Reason, got.Message)
+			}
+		})
+	}
+}
+
 // TestTroubleInConditions checks the conditions that explain why a quorum is unavailable or degraded
 // (ST-02, ST-04, ST-23). They are computed after the planned step has been executed.
 func TestTroubleInConditions(t *testing.T) {

@@ -101,13 +101,15 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 			v.Change.NodeID, v.Change.DirectoryID = c.Voter.NodeID, c.Voter.DirectoryID
 		}
 	}
-	for _, m := range answers {
-		isVoter := slices.ContainsFunc(leader.Voters, func(r status.Replica) bool {
-			return r.NodeID == m.NodeID && r.DirectoryID == m.DirectoryID
+	for _, voter := range v.Voters {
+		confirms := slices.ContainsFunc(answers, func(m *status.Member) bool {
+			follows := m.Leader != nil && m.Leader.NodeID == leader.NodeID && m.Leader.Epoch == leader.Epoch
+			return follows && m.NodeID == voter.NodeID && m.DirectoryID == voter.DirectoryID
 		})
-		follows := m.Leader != nil && m.Leader.NodeID == leader.NodeID && m.Leader.Epoch == leader.Epoch
-		if isVoter && follows {
+		if confirms {
 			v.ConfirmedBy++
+		} else {
+			v.Unconfirmed = append(v.Unconfirmed, voter.NodeID)
 		}
 	}
 	return v

@@ -394,6 +394,12 @@ func (c *simulation) runQuorum(d time.Duration) {
 		}
 	}
 	v.At, v.ConfirmedBy, v.Change, v.VotersCommitted = o.Now, int32(len(healthy)), nil, true
+	v.Unconfirmed = nil
+	for _, voter := range v.Voters {
+		if !slices.Contains(healthy, voter.NodeID) {
+			v.Unconfirmed = append(v.Unconfirmed, voter.NodeID)
+		}
+	}
 	v.Committed = len(healthy) >= majority(*o)
 	switch {
 	case !v.Committed:

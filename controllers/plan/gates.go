@@ -57,8 +57,8 @@ func SafeToRestart(o Observation) Finding {
 	vs := voterSet(o)
 	next, best := vs[0], -1
 	for _, m := range vs {
-		if !o.contributes(m) {
-			continue // restarting a voter that does not contribute is always safe
+		if !o.contributes(m) || !o.confirms(m) {
+			continue // the gates do not count on such a voter, so its restart says nothing about the others
 		}
 		rank := 0
 		if m.pod != nil && o.outdated(m.pod) {
@@ -299,7 +299,7 @@ func gateQuorum(o Observation, m member) Finding {
 		}
 	}
 	if good >= need {
-		return Finding{}
+		return gateConfirmedWithout(o, m, need)
 	}
 	stake := fmt.Sprintf("without voter %s, %d of %d voters would be caught up, %d needed", o.podName(m.id), good, size, need)
 	if r := unhealthyVoter(o, m.id); r.Reason != "" { // report the cause first
@@ -307,6 +307,31 @@ func gateQuorum(o Observation, m member) Finding {
 		return r
 	}
 	return Finding{Reason: v1alpha1.ReasonQuorumAtStake, Message: stake, NormalAtStart: true}
+}
+
+// gateConfirmedWithout requires that at least need contributing voters other than m confirm the leader.
+// The leader's report is not enough, because it lists a stalled voter as caught up for a fetch timeout.
+func gateConfirmedWithout(o Observation, m member, need int) Finding {
+	confirmed := 0
+	var unconfirmed []string
+	for _, other := range voterSet(o) {
+		switch {
+		case other.id == m.id || !o.contributes(other):
+		case o.confirms(other):
+			confirmed++
+		default:
+			unconfirmed = append(unconfirmed, o.podName(other.id))
+		}
+	}
+	if confirmed >= need {
+		return Finding{}
+	}
+
+	return Finding{
+		Reason: v1alpha1.ReasonQuorumAtStake, NormalAtStart: true,
+		Message: fmt.Sprintf("without voter %s, too few voters would confirm the leader: the operator has no confirmation from %s. "+
+			"If this lasts, check that the operator can reach every voter's Pod", o.podName(m.id), list(unconfirmed)),
+	}
 }
 
 // gateStableLeader stops a rollout during repeated elections. They point to a problem that more

@@ -70,6 +70,45 @@ func TestEveryQuorum(t *testing.T) {
 	}
 }
 
+// Voter 1 leads.
+func TestTheVotersThatRemainMustConfirmTheLeader(t *testing.T) {
+	toOne := func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }
+	run(t, map[string]row{
+		"no follower restarts beside a voter that has just stalled": {
+			o: quiet(upgrade(1000, 2), unconfirmed(2)), reason: v1alpha1.ReasonQuorumAtStake,
+		},
+		"the leader does not hand off": {
+			o: quiet(upgrade(1000, 0, 2), unconfirmed(2)), reason: v1alpha1.ReasonQuorumAtStake,
+		},
+		"no other voter leaves": {
+			o: quiet(toOne, unconfirmed(0)), reason: v1alpha1.ReasonQuorumAtStake,
+		},
+		"the silent voter may leave": {
+			o: quiet(toOne, unconfirmed(2)), reason: v1alpha1.ReasonScalingVoters,
+			actions: []Action{RemoveVoter{Leader: 1, Epoch: 7, VotersOffset: -1, NodeID: 2, DirectoryID: dir(2)}},
+		},
+		"it is updated first, because the update may be its fix": {
+			o: quiet(upgrade(1000), unconfirmed(0)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
+		},
+		"observers do not wait for it": {
+			o: quiet(upgrade(0, 1, 2, 1000), unconfirmed(0)), reason: v1alpha1.ReasonReplacing, actions: evict(1001),
+		},
+		"it is no spare among five voters": {
+			o: build(5, 0, upgrade(4), unconfirmed(4)), reason: v1alpha1.ReasonQuorumAtStake,
+		},
+		"seven voters do not need it": {
+			o: build(7, 0, upgrade(6), unconfirmed(6)), reason: v1alpha1.ReasonReplacing, actions: evict(5),
+		},
+		"but it is no successor": {
+			o: build(7, 0, upgrade(0, 2, 3, 4, 5, 6), unconfirmed(0)), reason: v1alpha1.ReasonHandingOff,
+			actions: []Action{HandOff{
+				Leader: 1, Epoch: 7, Target: 2, TargetDir: dir(2), Candidates: []int32{2, 3, 4, 5, 6},
+				MaxPause: 250 * time.Millisecond, CatchUpTimeout: 10 * time.Second,
+			}},
+		},
+	})
+}
+
 func TestSafeToRestart(t *testing.T) {
 	for sentence, test := range map[string]struct {
 		o    Observation
@@ -82,6 +121,7 @@ func TestSafeToRestart(t *testing.T) {
 		"one voter down leaves none to spare":          {quiet(lagging(time.Minute, 0), upgrade(1000)), v1alpha1.ReasonQuorumAtStake},
 		"and its error is reported first":              {quiet(waiting("CrashLoopBackOff", 0), upgrade(1000)), v1alpha1.ReasonMemberNotReady},
 		"whichever of them it is":                      {quiet(waiting("CrashLoopBackOff", 2)), v1alpha1.ReasonMemberNotReady},
+		"a voter has just stalled":                     {o: quiet(unconfirmed(2)), want: v1alpha1.ReasonQuorumAtStake},
 		"a quorum of one may always be restarted":      {build(1, 0), ""},
 		"a voter is terminating":                       {quiet(terminating(0)), v1alpha1.ReasonMemberTerminating},
 		"a terminating observer does not block voters": {quiet(terminating(1001)), ""},

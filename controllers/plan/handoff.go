@@ -17,7 +17,8 @@ import (
 func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
 	if len(heirs) == 0 {
-		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %s cannot hand off yet: no updated voter is caught up and resolvable in DNS", o.podName(m.id))
+		return wait(v1alpha1.ReasonNoCaughtUpSuccessor,
+			"leader %s cannot hand off yet: no updated voter is responding, caught up and resolvable in DNS", o.podName(m.id))
 	}
 	heirs, cached := gateDNSCache(o, heirs)
 	if cached.Reason != "" {
@@ -92,7 +93,7 @@ func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCa
 func successors(o Observation, leader member, fits func(member) bool) []Progress {
 	var heirs []Progress
 	for _, m := range voterSet(o) {
-		if m.id == leader.id || !o.contributes(m) {
+		if m.id == leader.id || !o.contributes(m) || !o.confirms(m) {
 			continue
 		}
 		reachable := o.View.ChangesVoters || o.resolvable(m)

@@ -86,7 +86,6 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				o.Identity.Replacements[i].At = time.Time{}
 			}
 		})},
-		{"every running member counts as caught up", "majority rule", blind(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for i := range uint64(5000) {

@@ -465,6 +465,9 @@ func (o Observation) contributes(m member) bool {
 	return ok && voter && o.caughtUp(m)
 }
 
+// confirms reports whether voter m has told the operator that it follows the current leader, or leads.
+func (o Observation) confirms(m member) bool { return !slices.Contains(o.View.Unconfirmed, m.id) }
+
 // Contributing returns the sorted node IDs of the voters that currently count for commits and
 // elections.
 func Contributing(o Observation) []int32 {

@@ -257,7 +257,7 @@ func (m *model) remove(id int32, uid types.UID) {
 				m.fail("one-at-a-time rule: voter %d is removed while %d is shutting down\n%s", id, other, m)
 			}
 		}
-		others := slices.DeleteFunc(m.good(), func(g int32) bool { return g == id })
+		others := slices.DeleteFunc(m.good(), func(g int32) bool { return g == id || m.isCut(g) })
 		if c.full && len(m.good()) < m.majority() { // nothing commits, and the voter counts only for elections
 			others = slices.DeleteFunc(m.liveVoters(), func(g int32) bool { return g == id || m.isCut(g) })
 		}
@@ -281,6 +281,9 @@ func (m *model) kill(id int32) {
 func (m *model) handOff(a HandOff) {
 	if a.Leader != m.leader || a.Epoch != m.epoch {
 		return // refused
+	}
+	if m.isCut(a.Target) {
+		m.fail("handoff to %d, which has stalled", a.Target)
 	}
 	m.handoffs++
 	target := m.pods[a.Target]

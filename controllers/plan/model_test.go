@@ -217,11 +217,15 @@ func (m *model) view() *View {
 	}
 	for _, e := range m.voters() {
 		p := Progress{NodeID: e.id, DirectoryID: e.dir, LogEnd: -1}
+		confirms := false
 		if pod := m.pods[e.id]; pod != nil && m.isVoter(e.id) && m.leader >= 0 {
 			p = m.progress(pod, e.dir)
-			if !m.isCut(e.id) && pod.Running {
-				v.ConfirmedBy++
-			}
+			confirms = pod.Running && m.namesLeader(e.id)
+		}
+		if confirms {
+			v.ConfirmedBy++
+		} else {
+			v.Unconfirmed = append(v.Unconfirmed, e.id)
 		}
 		if pod := m.pods[e.id]; pod != nil && pod.Running && !m.isVoter(e.id) {
 			v.Emptied = append(v.Emptied, e.id)
@@ -304,6 +308,13 @@ func (m *model) good() []int32 {
 }
 
 func (m *model) isCut(id int32) bool { _, cut := m.cut[id]; return cut }
+
+// namesLeader reports whether a running voter confirms the leader. A stalled voter does not. After the fetch
+// timeout, one with an even ID responds again but stays behind, as on a slow disk. Only its lag then shows the fault.
+func (m *model) namesLeader(id int32) bool {
+	since, cut := m.cut[id]
+	return !cut || (id%2 == 0 && m.now.Sub(since) > m.want.FetchTimeout)
+}
 
 func (m *model) majority() int { return len(m.voters())/2 + 1 }
 

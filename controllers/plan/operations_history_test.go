@@ -27,10 +27,20 @@ func TestPlantedBugsInOperationsAreFound(t *testing.T) {
 			}
 		}
 	}
+	blindInView := func(hide change) func(*model) {
+		return blind(func(o *Observation) {
+			if o.View != nil {
+				hide(o)
+			}
+		})
+	}
 	for _, bug := range []struct {
 		name, failure string
 		plant         func(*model)
 	}{
+		{name: "every running member counts as caught up", failure: "majority rule", plant: blindInView(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
+		{name: "a silent voter counts until the fetch timeout", failure: "majority rule", plant: blindInView(unconfirmed())},
+		{name: "a silent voter is a successor", failure: "which has stalled", plant: blindInView(unconfirmed())},
 		{name: "the wait is too short", failure: "a drain evicts", plant: blind(want(func(w *Want) { w.DNSCacheTTL /= 2 }))},
 		{name: "a wave is too large", failure: "observers restart at once", plant: blind(want(func(w *Want) { w.MaxUnavailable++ }))},
 		{name: "a revert does not wait", failure: "hands off before clients can reach", plant: blind(func(o *Observation) {

@@ -194,13 +194,14 @@ func (o Observation) unschedulableBeforeUpdate(m member) bool {
 }
 
 // replaceFollower restarts the next follower. It prefers one that does not contribute. Next it prefers
-// one that is not ready, because the PDB may allow no other eviction while that one is down. Otherwise
-// it takes the highest node ID.
+// one that is not ready, because the PDB may allow no other eviction while that one is down, and then
+// one that does not confirm the leader, for which gateQuorum may wait. Otherwise it takes the highest node ID.
 func replaceFollower(o Observation, followers []member) (Step, bool) {
 	next := followers[len(followers)-1]
 	for _, isFirst := range []func(member) bool{
 		func(m member) bool { return !o.contributes(m) },
 		func(m member) bool { return !m.pod.Ready },
+		func(m member) bool { return !o.confirms(m) },
 	} {
 		if i := slices.IndexFunc(followers, isFirst); i >= 0 {
 			next = followers[i]

@@ -90,5 +90,5 @@ func gateRemoveVoter(o Observation, m member) Finding {
 				"and %d are needed before voter %s leaves", staying, size, size/2+1, o.podName(m.id)),
 		}
 	}
-	return Finding{}
+	return gateConfirmedWithout(o, m, size/2+1)
 }

@@ -204,6 +204,14 @@ func lagging(age time.Duration, ids ...int32) change {
 	}
 }
 
+// unconfirmed makes these voters miss the operator's poll. The leader still lists them as caught up.
+func unconfirmed(ids ...int32) change {
+	return func(o *Observation) {
+		o.View.Unconfirmed = ids
+		o.View.ConfirmedBy -= int32(len(ids))
+	}
+}
+
 func notFollowing(ids ...int32) change {
 	return func(o *Observation) {
 		for _, list := range [][]Progress{o.View.Voters, o.View.Observers} {
