@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
@@ -72,7 +74,7 @@ func TestPlantedBugsInMovesAreFound(t *testing.T) {
 type rotation struct {
 	*model
 	random    *rand.Rand
-	deletedAt map[string]time.Time // when a PVC's Node was deleted, by the PVC's name
+	deletedAt map[types.UID]time.Time // when a PVC's Node was deleted; a later PVC can have the same name
 }
 
 func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
@@ -81,7 +83,7 @@ func playNodes(seed uint64, plan func(Observation) Step) (failure string) {
 	env := environmentOf(seed)
 	m := env.runningQuorum(3+2*random.IntN(2), random.IntN(2))
 	m.plan = plan
-	h := rotation{model: m, random: random, deletedAt: map[string]time.Time{}}
+	h := rotation{model: m, random: random, deletedAt: map[types.UID]time.Time{}}
 	for round := range 2 + random.IntN(3) {
 		if random.IntN(2) == 0 {
 			m.revision = fmt.Sprint("r", round+2)
@@ -113,7 +115,7 @@ func (h rotation) changeNodes() {
 		h.evict(c.NodeID)
 		if deletes && h.pods[c.NodeID].Terminating {
 			h.stayDrained(c.NodeID)
-			c.PinnedTo, h.deletedAt[c.Name] = PinnedNode{Name: c.PinnedTo.Name, Gone: true}, h.now
+			c.PinnedTo, h.deletedAt[c.UID] = PinnedNode{Name: c.PinnedTo.Name, Gone: true}, h.now
 		}
 		h.followMessages()
 	}
@@ -135,8 +137,8 @@ func (h rotation) stayDrained(id int32) {
 func (h rotation) checkGrace(s Step) {
 	for _, a := range s.Actions {
 		park, ok := a.(ParkClaim)
-		if c := h.claims[park.Name]; ok && c != nil && !c.Deleting && h.now.Sub(h.deletedAt[c.Name]) < unplacedGrace {
-			h.fail("PVC %s is retired too soon after its node was deleted at %s\n%s", c.Name, clock(h.deletedAt[c.Name]), h.model)
+		if c := h.claims[park.Name]; ok && c != nil && !c.Deleting && h.now.Sub(h.deletedAt[c.UID]) < unplacedGrace {
+			h.fail("PVC %s is retired too soon after its node was deleted at %s\n%s", c.Name, clock(h.deletedAt[c.UID]), h.model)
 		}
 	}
 }
