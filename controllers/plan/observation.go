@@ -418,7 +418,7 @@ type View struct {
 	Epoch       int32
 	ConfirmedBy int32 // voters that report this leader and epoch, including the leader
 	At          time.Time
-	// Unconfirmed are the node IDs of the voters that ConfirmedBy does not count.
+	// Unconfirmed are the node IDs of the voters that ConfirmedBy does not count, if a leader has responded.
 	Unconfirmed []int32
 	// Unreachable is the newest leader that followers name, if it did not respond itself.
 	Unreachable *FollowedLeader
