@@ -37,10 +37,13 @@ func installVersions(t *testing.T) []clientVersion {
 	add := func(name string, redirected bool, run ...string) {
 		all = append(all, clientVersion{name: name, run: run, redirected: redirected})
 	}
-	addWithAndWithoutRack := func(name string, run ...string) {
-		add(name, false, run...)
+	addWithRack := func(name string, run ...string) {
 		run = append([]string{"env", "CLIENT_RACK=" + observerRack}, run...)
 		all = append(all, clientVersion{name: name + ", rack", run: run, rack: true, redirected: true})
+	}
+	addWithAndWithoutRack := func(name string, run ...string) {
+		add(name, false, run...)
+		addWithRack(name, run...)
 	}
 	logging, _ := filepath.Glob(lib + "/slf4j-*.jar")
 	for _, v := range documentedVersions(t, "Java") {
@@ -80,7 +83,9 @@ func installVersions(t *testing.T) []clientVersion {
 	// After it has lost the coordinator, kafka-go joins as a new member, and waits for its old session to expire.
 	add("kafka-go "+kafkaGo+", group", false, "env", "CLIENT_GROUP=kafka-go", "CLIENT_SETTINGS=SessionTimeout=6s JoinGroupBackoff=1s", built[0], "kafka-go")
 	newest := clients(t)
-	addWithAndWithoutRack("kafkajs", newest["kafkajs"]...)
+	add("kafkajs", false, newest["kafkajs"]...)
+	// The members have IP addresses, for which docs/kafka-compatibility.md requires this setting.
+	addWithRack("kafkajs", append([]string{"env", "CLIENT_SETTINGS=metadataMaxAge=10000"}, newest["kafkajs"]...)...)
 	addWithAndWithoutRack("aiokafka", newest["aiokafka"]...)
 	add("kafka-python", false, newest["kafka-python"]...)
 	return all

@@ -54,7 +54,7 @@ func (m *leaderTable) expect(at time.Duration, want listing) {
 	v := &view{Table: m.table(m.voters)}
 	response := &wire.MetadataResponse{Brokers: v.Nodes(config.Client)}
 	got := listing{clients: len(response.Brokers), peers: len(v.Nodes(config.Controller))}
-	addStandIns(response, v.Table)
+	addStandIns(response, v.Table, franzGo, 12)
 	if got.standIns = len(response.Brokers) - got.clients; got != want {
 		m.t.Errorf("after %v the table lists %+v, want %+v", at, got, want)
 	}

@@ -84,8 +84,6 @@ func (s *server) metadataFor(r *request) *wire.MetadataResponse {
 		// both in one epoch, but a member enters an epoch before the election.
 		m.Epoch--
 	}
-	if r.needsStandIns() {
-		addStandIns(m, v.Table)
-	}
+	addStandIns(m, v.Table, r.conn.Software, r.Version)
 	return m
 }

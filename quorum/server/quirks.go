@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -30,24 +31,49 @@ func mayStall(software, version string) bool {
 	return err != nil || slices.Compare([]int{major, minor, patch}, []int{1, 21, 4}) < 0
 }
 
-// standInsSince is the Metadata version of kafkajs. librdkafka used older versions while it sent no software name.
-const standInsSince = 6
+// kafkaJSMetadata is the Metadata version of kafkajs. librdkafka used older versions while it sent no software name.
+const kafkaJSMetadata = 6
 
-// needsStandIns reports whether the client may be kafkajs or franz-go before 1.22.4, which keep their preferred
-// read replica after it has left the metadata. Other clients get no stand-ins, because tools would list them as
-// brokers, and older versions of librdkafka take two brokers with one address for the same broker.
-func (r *request) needsStandIns() bool {
-	return r.conn.Software == franzGo || r.conn.Software == "" && r.Version >= standInsSince
+// standInHost returns the host under which the client gets stand-ins, given the leader's, or "" if it gets none. They are for
+// kafkajs and franz-go before 1.22.4, which keep their preferred read replica after it has left the metadata. Other clients get none,
+// because tools would list them as brokers, and older versions of librdkafka take two brokers with one address for the same broker.
+func standInHost(software string, metadataVersion int16, leaderHost string) string {
+	switch {
+	case software == franzGo, software == "" && metadataVersion > kafkaJSMetadata:
+		return leaderHost
+	case software == "" && metadataVersion == kafkaJSMetadata:
+		// kafkajs gives its bootstrap connection the ID of every broker whose address is spelled the same. If the leader's
+		// connection gets a stand-in's ID, the producer leaves all records out of its requests, and reports success.
+		return otherSpelling(leaderHost)
+	default:
+		return ""
+	}
 }
 
-// addStandIns lists each silent member of the table with the leader's address (a stand-in). A client's next Fetch for
-// that member then arrives at the leader, which serves or redirects it.
-func addStandIns(m *wire.MetadataResponse, table *wire.MemberTable) {
+// otherSpelling returns a DNS name in another case, which DNS and TLS ignore. For an IP address it returns "".
+func otherSpelling(host string) string {
+	if _, err := netip.ParseAddr(host); err == nil {
+		return ""
+	}
+	for _, other := range []string{strings.ToUpper(host), strings.ToLower(host)} {
+		if other != host {
+			return other
+		}
+	}
+	return ""
+}
+
+// addStandIns lists each silent member of the table with the leader's address (a stand-in), if the client needs that. Its next
+// Fetch for that member then arrives at the leader, which serves or redirects it.
+func addStandIns(m *wire.MetadataResponse, table *wire.MemberTable, software string, metadataVersion int16) {
 	i := slices.IndexFunc(m.Brokers, func(n wire.Node) bool { return n.ID == m.Leader })
 	if i < 0 {
 		return
 	}
 	standIn := m.Brokers[i]
+	if standIn.Host = standInHost(software, metadataVersion, standIn.Host); standIn.Host == "" {
+		return
+	}
 	for _, e := range table.Members {
 		if e.Silent {
 			standIn.ID = e.Key.ID

@@ -19,8 +19,8 @@ const pause = ms => new Promise(resolve => setTimeout(resolve, ms))
 
 async function send(value) {
   try {
-    await producer.send({ topic, messages: [{ key: 'k', value }] })
-    return 'ok'
+    const results = await producer.send({ topic, messages: [{ key: 'k', value }] })
+    return results.length === 1 ? 'ok' : 'DROPPED' // kafkajs reports no error if it has left the record out of its request
   } catch (e) {
     return (e.type || e.cause?.type || e.name).replace(/ /g, '_')
   }
