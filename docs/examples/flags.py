@@ -163,7 +163,7 @@ def show(old: Values, new: Values) -> None:
     for key in sorted(old.keys() | new.keys()):
         if old.get(key) != new.get(key):
             line = key + b"=" + new[key] if key in new else key + b" deleted"
-            print(line.decode(errors="replace"), flush=True)
+            print(line.decode(errors="replace") + "\n", end="", flush=True)  # in one write, so that librdkafka's log cannot split it
 
 
 def main() -> None:
