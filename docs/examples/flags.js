@@ -12,7 +12,7 @@ const { EventEmitter, once } = require("node:events");
 const { readFileSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { parseArgs } = require("node:util");
-const { Kafka, Partitioners, logLevel } = require("kafkajs");
+const { Kafka, KafkaJSNonRetriableError, Partitioners, logLevel } = require("kafkajs");
 
 const topic = "__cluster_metadata";
 const era = (offset) => Math.floor(offset / 1e9); // a restore or a recovery raises it
@@ -32,18 +32,26 @@ function kafka() {
   return new Kafka({ brokers: process.env.BOOTSTRAP.split(","), logLevel: logLevel.NOTHING, ...timeouts, ...login });
 }
 
-// Returns the cluster ID and the end offset. kafkajs does not retry every error of a change of the leader.
-async function askLeader(admin) {
-  for (const deadline = Date.now() + 15_000; ; await sleep(100)) {
+// Connects the client and makes the call. kafkajs does not retry every error of a change of the leader, such as an interrupted login.
+async function withRetries(client, milliseconds, call) {
+  for (const deadline = Date.now() + milliseconds; ; await sleep(100)) {
     try {
-      await admin.connect();
-      const [{ clusterId }, [{ high }]] = [await admin.describeCluster(), await admin.fetchTopicOffsets(topic)];
-      return { cluster: clusterId, end: Number(high) };
+      await client.connect();
+      return await call();
     } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await admin.disconnect();
+      const { type, retriable } = error.cause ?? error; // only the quorum's error codes have a type
+      if ((type && !retriable) || Date.now() > deadline) throw error;
+      await client.disconnect();
     }
   }
+}
+
+// Returns the cluster ID and the end offset.
+function askLeader(admin) {
+  return withRetries(admin, 15_000, async () => {
+    const [{ clusterId }, [{ high }]] = [await admin.describeCluster(), await admin.fetchTopicOffsets(topic)];
+    return { cluster: clusterId, end: Number(high) };
+  });
 }
 
 class Flags extends EventEmitter {
@@ -58,7 +66,8 @@ class Flags extends EventEmitter {
       try {
         admin = kafka().admin(timeouts);
         // kafkajs reads only in a group. Each process needs every record, so it has its own group, and commits nothing.
-        consumer = kafka().consumer({ ...timeouts, groupId: `flags-${randomUUID()}`, sessionTimeout: 6000, heartbeatInterval: 1000 });
+        const retry = { ...timeouts.retry, restartOnFailure: async () => false }; // this loop starts it again
+        consumer = kafka().consumer({ ...timeouts, retry, groupId: `flags-${randomUUID()}`, sessionTimeout: 6000, heartbeatInterval: 1000 });
         await this.read(admin, consumer);
       } catch (error) {
         if (this.stopping.signal.aborted) break;
@@ -91,18 +100,27 @@ class Flags extends EventEmitter {
       if (check() && position >= Math.max(end, Number(batch.highWatermark))) this.publish({ values: new Map(values), position });
     };
     if (end === 0) this.publish({ values: new Map(), position });
-    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || (problem ??= payload.error));
+    // kafkajs can loop forever if a running consumer is disconnected while the members change. So fail a fetch, and let it stop itself.
+    consumer.on(consumer.events.FETCH_START, () => {
+      if (problem) throw new KafkaJSNonRetriableError(problem);
+    });
+    const stopped = new Promise((resolve) => consumer.on(consumer.events.CRASH, ({ payload }) => resolve((problem ??= payload.error))));
     await consumer.connect();
     await consumer.subscribe({ topic, fromBeginning: true });
     await consumer.run({ autoCommit: false, eachBatch });
-    while (check()) {
-      await sleep(checkEvery, null, { signal: this.stopping.signal });
-      const [time, before] = [Date.now(), position];
-      const now = await askLeader(admin);
-      if (now.cluster !== first.cluster || now.end < before) problem ??= new Error("the quorum was replaced");
-      if (before >= end) [current, asked] = [asked, time];
-      if (before >= end || era(now.end) !== era(end)) end = now.end;
+    try {
+      while (check()) {
+        await Promise.race([sleep(checkEvery, null, { signal: this.stopping.signal }), stopped]);
+        const [time, before] = [Date.now(), position];
+        const now = await askLeader(admin);
+        if (now.cluster !== first.cluster || now.end < before) problem ??= new Error("the quorum was replaced");
+        if (before >= end) [current, asked] = [asked, time];
+        if (before >= end || era(now.end) !== era(end)) end = now.end;
+      }
+    } catch (error) {
+      problem ??= error;
     }
+    await stopped;
     throw problem;
   }
 
@@ -124,11 +142,12 @@ class Flags extends EventEmitter {
   async putIfUnchanged(key, value, position) {
     try {
       if (!this.producer) { // a reader needs none
-        const retry = { retries: 200, maxRetryTime: 300 }; // outlasts a failover
+        const retry = { retries: 2, maxRetryTime: 300 }; // its own retries would keep the connection to a silent leader
         this.producer = kafka().producer({ ...timeouts, retry, idempotent: true, maxInFlightRequests: 1, createPartitioner: Partitioners.DefaultPartitioner });
-        await this.producer.connect();
       }
-      const [sent] = await this.producer.send({ topic, messages: [{ key, value, headers: { "quorum-if-unchanged-since": String(position) } }] });
+      const messages = [{ key, value, headers: { "quorum-if-unchanged-since": String(position) } }];
+      // The producer keeps its ID and sequence number, so the leader recognizes a retry of a committed record.
+      const [sent] = await withRetries(this.producer, timeout, () => this.producer.send({ topic, messages }));
       return Number(sent.baseOffset);
     } catch (error) {
       if ((error.cause ?? error).type === "POLICY_VIOLATION") return null;
