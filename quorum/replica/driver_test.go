@@ -30,6 +30,7 @@ type driver struct {
 	jobs    []*Job
 	ran     int // number of jobs that have run
 	dropped []error
+	drain   Drain         // the last report
 	through vfs.FS        // a wrapper through which the replica uses fs; nil: none
 	deferIO bool          // flushes and jobs wait for finishIO
 	wall    time.Duration // how wrong the wall clock is
@@ -112,6 +113,9 @@ func (d *driver) take(o Output) {
 	}
 	d.sends = append(d.sends, o.Sends...)
 	d.dropped = append(d.dropped, o.Dropped...)
+	if o.Drain != nil {
+		d.drain = *o.Drain
+	}
 	if o.WriteCommitted {
 		if err := d.r.Dir().WriteCommitted(); err != nil {
 			d.t.Fatal(err)

@@ -17,7 +17,8 @@ type Output struct {
 	// watermark on disk.
 	WriteCommitted bool
 	Dropped        []error // fetched batches that failed validation, to be logged and counted
-	Stopped        bool    // after Shutdown: nothing is left to do
+	Drain          *Drain  // after Stop: the new state of the drain, if it has changed
+	Stopped        bool    // after Stop: nothing is left to do
 	// Fatal means that the process must exit. The driver ignores the rest of this Output and does not use
 	// the Replica again.
 	Fatal *raft.Fatal

@@ -43,10 +43,9 @@ type Loop struct {
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
 	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
 
-	fatal    *Fatal
-	shutdown shutdownState
-	stopped  bool // the replica has finished its graceful shutdown
-	over     bool // the loop has ended; the replica gets no more events
+	fatal   *Fatal
+	stopped bool // the replica has finished its graceful shutdown
+	over    bool // the loop has ended; the replica gets no more events
 
 	leads          bool
 	ledSince       raft.Instant // when this member last became leader
@@ -55,7 +54,6 @@ type Loop struct {
 	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
 	currentAt      raft.Instant // when this member last knew that it had all committed records; -1 for never
 	caughtUp       bool
-	fetchFailed    bool // the last request to the leader has failed, or was a Fetch that it rejected
 	nextPrune      raft.Instant
 	late           raft.Instant // the last deadline counted as missed, so that it is counted only once
 
@@ -90,7 +88,7 @@ func (l *Loop) Start() { l.apply(l.replica.Start(l.now())) }
 
 // Due returns when the loop must run next.
 func (l *Loop) Due() raft.Instant {
-	return min(l.replica.Deadline(), l.guard.Deadline(), l.drainDue(), l.now().Add(beatEvery))
+	return min(l.replica.Deadline(), l.guard.Deadline(), l.now().Add(beatEvery))
 }
 
 // Tick fires the timers that have expired.
@@ -99,7 +97,6 @@ func (l *Loop) Tick() {
 	l.probeForOriginal()
 	l.repairGroupRecords()
 	l.maintainReaders()
-	l.continueDrain()
 }
 
 // Ended reports whether the member has stopped, after Stop or because of a *Fatal.
@@ -170,6 +167,9 @@ func (l *Loop) apply(out replica.Output) {
 	for _, err := range out.Dropped {
 		l.metrics.DroppedBatches.Add(1)
 		l.Log.Warn("Dropped fetched records", "err", err)
+	}
+	if out.Drain != nil {
+		l.applyDrain(out.Drain)
 	}
 	if out.Flush != nil {
 		l.host.Flush(out.Flush)
@@ -291,9 +291,6 @@ func (l *Loop) Replied(r transport.Reply) {
 		return
 	}
 	fetch, ok := r.Outcome.Response.(raft.FetchResponse)
-	if r.To.ID == l.replica.Leader() {
-		l.fetchFailed = r.Outcome.Response == nil || fetch.Error != raft.NoError
-	}
 	if !ok {
 		l.step(replica.Core{Event: r.Outcome})
 		return

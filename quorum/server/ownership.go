@@ -88,8 +88,9 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 			l.Publish()
 			return err
 		}
-		if giveUp == nil && l.shutdown.phase == stoppingReplica {
-			giveUp = time.After(l.shutdown.timeout + time.Second)
+		timeout, shutsDown := l.replica.ShutdownTimeout()
+		if giveUp == nil && shutsDown {
+			giveUp = time.After(timeout + time.Second)
 		}
 		p.release(t)
 		select {
@@ -108,7 +109,7 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 			if over, err := l.Ended(); over {
 				return err
 			}
-			p.Log.Warn("Stopped without a successor: no voter took over the leadership in time", "duration", l.shutdown.timeout)
+			p.Log.Warn("Stopped without a successor: no voter took over the leadership in time", "duration", timeout)
 			return nil
 		case <-p.Kill:
 			<-p.idle

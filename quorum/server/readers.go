@@ -5,6 +5,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -122,7 +123,7 @@ type readerPool struct {
 // wants neither readers nor the leadership.
 func (l *Loop) ownLoad() *wire.ReaderLoad {
 	n, capacity := l.readers.Load()
-	if l.shutdown.phase != notStopping {
+	if l.replica.Stopping() {
 		capacity = 0
 	}
 	return &wire.ReaderLoad{ID: l.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
@@ -182,8 +183,7 @@ func (l *Loop) dropReplica(conn uint64) {
 	l.maintainReaders()
 }
 
-// maxReaderLag is how long a member may lag behind the leader before it loses its readers.
-func (s *server) maxReaderLag() time.Duration { return 2 * s.cfg.FetchTimeout }
+func (s *server) maxReaderLag() time.Duration { return replica.MaxReaderLag(s.cfg.FetchTimeout) }
 
 // maintainReaders expires idle readers and, on the leader, rebuilds the pool.
 func (l *Loop) maintainReaders() {

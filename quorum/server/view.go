@@ -34,7 +34,7 @@ func (l *Loop) Publish() {
 		CaughtUp:       l.caughtUp,
 		Readers:        l.pool.counts,
 		Foreign:        int64(now) < l.foreignUntil.Load(),
-		Draining:       l.shutdown.phase != notStopping,
+		Draining:       l.replica.Stopping(),
 		FetchTimeout:   int64(l.cfg.FetchTimeout),
 	}
 	l.scheduler.Observe(now, v.TopicEnd, v.IsVoter)
