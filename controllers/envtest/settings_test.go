@@ -48,7 +48,7 @@ var _ = Describe("Settings of the spec", func() {
 		Expect(runner.Log(memberPod(mq, 0))).NotTo(ContainSubstring(`"level":"INFO"`))
 
 		By("a consumer without any settings reads from the observer, and the status shows it")
-		reader := kafkaClient(mq, kgo.SoftwareNameAndVersion("kgo", "v1.22.3"), // in a test binary, franz-go does not know its version
+		reader := kafkaClient(mq, kgo.SoftwareNameAndVersion("kgo", "v1.22.4"), // in a test binary, franz-go does not know its version
 			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"flags": {0: kgo.NewOffset().AtStart()}}))
 		defer reader.Close()
 		nudge := 0

@@ -34,7 +34,7 @@ func dial(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(brokers...),
-		kgo.SoftwareNameAndVersion("kgo", "v1.22.3"), // unknown in a test binary, which would keep readers at the leader
+		kgo.SoftwareNameAndVersion("kgo", "v1.22.4"), // unknown in a test binary, which would keep readers at the leader
 		kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),

@@ -269,7 +269,7 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
 		kgo.MetadataMinAge(10 * time.Millisecond),
-		kgo.SoftwareNameAndVersion("kgo", "v1.22.3"), // in a test binary, franz-go does not know its version
+		kgo.SoftwareNameAndVersion("kgo", "v1.22.4"), // in a test binary, franz-go does not know its version
 	}, opts...)...)
 	if err != nil {
 		c.t.Fatal(err)

@@ -32,13 +32,8 @@ type member struct {
 	conn      uint64       // leader only: ID of the connection of the last Fetch
 }
 
-const (
-	// forgetAfter is how long the leader keeps the addresses of an observer that has stopped fetching.
-	forgetAfter = 30 * time.Second
-	// standInFor is how long it keeps the observer's ID, for addStandIns. It exceeds the 30 minutes for which franz-go
-	// keeps a preferred read replica.
-	standInFor = 35 * time.Minute
-)
+// forgetAfter is how long the leader keeps an observer that has stopped fetching.
+const forgetAfter = 30 * time.Second
 
 func newMembers(self wire.Member) *members {
 	return &members{self: self, byID: map[raft.NodeID]member{self.Key.ID: {Member: self}}}
@@ -119,15 +114,8 @@ func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet
 			continue
 		}
 		m.silence(id, epoch, voters)
-		if _, votes := voters.ByID(id); votes || idle <= forgetAfter {
-			continue
-		}
-		switch {
-		case !m.byID[id].Silent, idle > standInFor:
+		if _, votes := voters.ByID(id); !votes && idle > forgetAfter {
 			delete(m.byID, id)
-			m.bump(epoch)
-		case len(e.Listeners) > 0:
-			m.byID[id] = member{Member: wire.Member{Key: raft.ReplicaKey{ID: id}, Silent: true}, lastFetch: e.lastFetch}
 			m.bump(epoch)
 		}
 	}

@@ -43,8 +43,8 @@ func (m *leaderTable) fetch(at time.Duration, ids ...raft.NodeID) {
 	}
 }
 
-// listing says how many members clients and peers see, and how many get a stand-in.
-type listing struct{ clients, peers, standIns int }
+// listing says how many members clients and peers see.
+type listing struct{ clients, peers int }
 
 // expect prunes the table at a time, and checks that only a change gives it a new version.
 func (m *leaderTable) expect(at time.Duration, want listing) {
@@ -54,8 +54,7 @@ func (m *leaderTable) expect(at time.Duration, want listing) {
 	v := &view{Table: m.table(m.voters)}
 	response := &wire.MetadataResponse{Brokers: v.Nodes(config.Client)}
 	got := listing{clients: len(response.Brokers), peers: len(v.Nodes(config.Controller))}
-	addStandIns(response, v.Table, franzGo, 12)
-	if got.standIns = len(response.Brokers) - got.clients; got != want {
+	if got != want {
 		m.t.Errorf("after %v the table lists %+v, want %+v", at, got, want)
 	}
 	if changed := !slices.EqualFunc(before.Members, v.Table.Members, same); changed != (v.Table.Version > before.Version) {
@@ -66,35 +65,39 @@ func (m *leaderTable) expect(at time.Duration, want listing) {
 // Peers keep the address of a silent voter, and it reappears with its next Fetch.
 func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	m := newLeaderTable(t)
-	m.expect(silenceTimeout, listing{4, 4, 0})
+	m.expect(silenceTimeout, listing{4, 4})
 	m.fetch(time.Hour, 1, 1000)
-	m.expect(time.Hour, listing{3, 4, 1})
-	m.expect(time.Hour, listing{3, 4, 1})
+	m.expect(time.Hour, listing{3, 4})
+	m.expect(time.Hour, listing{3, 4})
 	m.fetch(time.Hour, 2)
-	m.expect(time.Hour, listing{4, 4, 0})
+	m.expect(time.Hour, listing{4, 4})
 }
 
 func TestLeaderThatIsCutOffStillListsAMajority(t *testing.T) {
-	newLeaderTable(t).expect(2*silenceTimeout, listing{2, 4, 2})
+	newLeaderTable(t).expect(2*silenceTimeout, listing{2, 4})
 }
 
-func TestSilentObserverLosesItsAddressesAndLaterItsStandIn(t *testing.T) {
+func TestSilentObserverIsForgotten(t *testing.T) {
 	m := newLeaderTable(t)
-	for _, step := range []struct {
-		at   time.Duration
-		want listing
-	}{{forgetAfter, listing{3, 4, 1}}, {time.Minute, listing{3, 3, 1}}, {standInFor, listing{3, 3, 1}}, {time.Hour, listing{3, 3, 0}}} {
-		m.fetch(step.at, 1, 2)
-		m.expect(step.at, step.want)
-	}
+	m.fetch(time.Minute, 1, 2)
+	m.expect(forgetAfter, listing{3, 4})
+	m.expect(time.Minute, listing{3, 3})
 }
 
-func TestMemberWithoutAClientListenerGetsNoStandIn(t *testing.T) {
-	m, backup := newLeaderTable(t), memberWithID(2000)
-	m.recordFetch(0, 1, backup.Key, &wire.FetchTag{Listeners: backup.Listeners[1:]}, &transport.Conn{ID: 2000})
+// A leader before 0.11.0 keeps the ID of an observer that has gone, without its addresses.
+func TestEntryWithoutAddressesFromAnOlderLeaderIsHiddenAndForgotten(t *testing.T) {
+	m := newLeaderTable(t)
+	table := m.table(m.voters)
+	table.Members = append(table.Members, wire.Member{Key: raft.ReplicaKey{ID: 1001}, Silent: true})
+	m.learn(table)
+	m.lead(0, 1)
+	m.expect(0, listing{4, 4})
+
 	m.fetch(time.Minute, 1, 2, 1000)
-	m.expect(forgetAfter, listing{4, 5, 0})
-	m.expect(time.Minute, listing{4, 4, 0})
+	m.expect(time.Minute, listing{4, 4})
+	if _, kept := m.byID[1001]; kept {
+		t.Error("the table still has the observer after a minute")
+	}
 }
 
 func TestANewDiskAtTheSameAddressChangesTheTable(t *testing.T) {

@@ -66,8 +66,7 @@ func addObserversToISR(m *wire.MetadataResponse, voters raft.VoterSet) {
 	}
 }
 
-// metadataFor adapts the metadata to one client. It rewrites the addresses for the client's listener
-// before it calls addStandIns, because that function copies the leader's address.
+// metadataFor adapts the metadata to one client.
 func (s *server) metadataFor(r *request) *wire.MetadataResponse {
 	v := s.viewForMetadata()
 	m := metadata(v)
@@ -84,6 +83,5 @@ func (s *server) metadataFor(r *request) *wire.MetadataResponse {
 		// both in one epoch, but a member enters an epoch before the election.
 		m.Epoch--
 	}
-	addStandIns(m, v.Table, r.conn.Software, r.Version)
 	return m
 }

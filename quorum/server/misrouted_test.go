@@ -2,10 +2,8 @@ package server
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,27 +30,6 @@ func TestClientOfAnotherClusterIsTurnedAway(t *testing.T) {
 					t.Errorf("%s answers the cluster ID %q with %v and %d APIs, want %v", listener, id, got, len(response.ApiKeys), want)
 				}
 			}
-		}
-	})
-}
-
-// franz-go names the node that it expects, but reaches the leader as its stand-in.
-func TestFranzGoDoesNotBootstrapAgainWhileAMemberIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 0)
-		down := c.others(c.leader())[0]
-		c.stop(down)
-		time.Sleep(5 * time.Second)
-
-		var bootstraps atomic.Int32
-		client := c.client(kgo.OnRebootstrapRequired(func() ([]string, error) {
-			bootstraps.Add(1)
-			return c.bootstrap(), nil
-		}))
-		c.append(client, keyed("a", "1"))
-		_, err := client.Broker(int(down.ID)).Request(t.Context(), kmsg.NewPtrMetadataRequest())
-		if err != nil || bootstraps.Load() > 0 {
-			t.Errorf("a request to the stand-in ended with %v after %d new bootstraps, want neither", err, bootstraps.Load())
 		}
 	})
 }

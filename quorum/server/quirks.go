@@ -2,12 +2,10 @@ package server
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/fetch"
-	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // This file adapts responses, mostly redirects, to the client libraries that mishandle them. It looks only at the connection of the
@@ -26,60 +24,20 @@ func mayStall(software, version string) bool {
 	if software != franzGo {
 		return !slices.ContainsFunc(redirectableClients, func(prefix string) bool { return strings.HasPrefix(software, prefix) })
 	}
+	return isBefore(version, 1, 21, 4)
+}
+
+// isSticky reports whether the client may keep its preferred read replica after that member has
+// left the metadata, as franz-go before 1.22.4 does. So does kafkajs, which sends no name.
+func isSticky(software, version string) bool {
+	return software == "" || (software == franzGo && isBefore(version, 1, 22, 4))
+}
+
+// isBefore reports whether a Go module's version is unknown, or lower than a release.
+func isBefore(version string, release ...int) bool {
 	var major, minor, patch int
 	_, err := fmt.Sscanf(version, "v%d.%d.%d", &major, &minor, &patch)
-	return err != nil || slices.Compare([]int{major, minor, patch}, []int{1, 21, 4}) < 0
-}
-
-// kafkaJSMetadata is the Metadata version of kafkajs. librdkafka used older versions while it sent no software name.
-const kafkaJSMetadata = 6
-
-// standInHost returns the host under which the client gets stand-ins, given the leader's, or "" if it gets none. They are for
-// kafkajs and franz-go before 1.22.4, which keep their preferred read replica after it has left the metadata. Other clients get none,
-// because tools would list them as brokers, and older versions of librdkafka take two brokers with one address for the same broker.
-func standInHost(software string, metadataVersion int16, leaderHost string) string {
-	switch {
-	case software == franzGo, software == "" && metadataVersion > kafkaJSMetadata:
-		return leaderHost
-	case software == "" && metadataVersion == kafkaJSMetadata:
-		// kafkajs gives its bootstrap connection the ID of every broker whose address is spelled the same. If the leader's
-		// connection gets a stand-in's ID, the producer leaves all records out of its requests, and reports success.
-		return otherSpelling(leaderHost)
-	default:
-		return ""
-	}
-}
-
-// otherSpelling returns a DNS name in another case, which DNS and TLS ignore. For an IP address it returns "".
-func otherSpelling(host string) string {
-	if _, err := netip.ParseAddr(host); err == nil {
-		return ""
-	}
-	for _, other := range []string{strings.ToUpper(host), strings.ToLower(host)} {
-		if other != host {
-			return other
-		}
-	}
-	return ""
-}
-
-// addStandIns lists each silent member of the table with the leader's address (a stand-in), if the client needs that. Its next
-// Fetch for that member then arrives at the leader, which serves or redirects it.
-func addStandIns(m *wire.MetadataResponse, table *wire.MemberTable, software string, metadataVersion int16) {
-	i := slices.IndexFunc(m.Brokers, func(n wire.Node) bool { return n.ID == m.Leader })
-	if i < 0 {
-		return
-	}
-	standIn := m.Brokers[i]
-	if standIn.Host = standInHost(software, metadataVersion, standIn.Host); standIn.Host == "" {
-		return
-	}
-	for _, e := range table.Members {
-		if e.Silent {
-			standIn.ID = e.Key.ID
-			m.Brokers = append(m.Brokers, standIn)
-		}
-	}
+	return err != nil || slices.Compare([]int{major, minor, patch}, release) < 0
 }
 
 // skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches between records.

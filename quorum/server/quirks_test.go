@@ -35,23 +35,20 @@ func TestOnlyKnownLibrariesCopeWithAnyRedirect(t *testing.T) {
 	}
 }
 
-func TestKafkaJSNeverGetsTwoBrokersWithTheSameSpelling(t *testing.T) {
-	for _, test := range []struct {
-		client, software string
-		version          int16
-		leader, want     string
+func TestOnlyOldFranzGoAndClientsWithoutANameAreSticky(t *testing.T) {
+	for _, c := range []struct {
+		software, version string
+		sticky            bool
 	}{
-		{client: "kafkajs", version: 6, leader: "orders-0.orders.svc", want: "ORDERS-0.ORDERS.SVC"},
-		{client: "kafkajs", version: 6, leader: "NODE1", want: "node1"},
-		{client: "kafkajs", version: 6, leader: "10.0.0.1"},
-		{client: "kafkajs", version: 6, leader: "fd00::a"},
-		{client: "franz-go", software: franzGo, version: 6, leader: "10.0.0.1", want: "10.0.0.1"},
-		{client: "franz-go without its name", version: 12, leader: "node1", want: "node1"},
-		{client: "old librdkafka", version: 4, leader: "node1"},
-		{client: "Java", software: "apache-kafka-java", version: 12, leader: "node1"},
+		{"", "", true},
+		{"kgo", "unknown", true},
+		{"kgo", "v1.22.3", true},
+		{"kgo", "v1.22.4", false},
+		{"kraft-operator-quorum", "1", false},
+		{"checkout", "v1.0.0", false},
 	} {
-		if got := standInHost(test.software, test.version, test.leader); got != test.want {
-			t.Errorf("with the leader at %s, %s gets stand-ins at %q, want %q", test.leader, test.client, got, test.want)
+		if got := isSticky(c.software, c.version); got != c.sticky {
+			t.Errorf("isSticky(%q, %q) = %t, want %t", c.software, c.version, got, c.sticky)
 		}
 	}
 }

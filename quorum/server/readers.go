@@ -41,7 +41,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	}
 	fetch := readers.Fetch{
 		Conn: r.conn, Rack: f.Rack, Offset: f.Offset, Reaches: reaches, MayStall: !r.conn.Redirectable,
-		Movable: r.followsRedirects() && inRange && current,
+		Movable: r.followsRedirects() && inRange && current, Sticky: r.sticky, OmitsEpoch: f.LeaderEpoch < 0,
 	}
 	if table := f.Filter; table != nil {
 		fetch.OfTable, fetch.Awaited = true, table.Eager
@@ -56,7 +56,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	}
 	d := s.readers.Route(s.now(), fetch)
 	r.conn.SetExpendable(d.Action == readers.Refuse)
-	retry := &wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}
+	retry := notLeader()
 	switch {
 	case d.Action == readers.Redirect:
 		s.metrics.ReaderRedirects.Add(1)
@@ -78,19 +78,33 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 	return nil
 }
 
+func notLeader() *wire.ClientFetchResponse {
+	return &wire.ClientFetchResponse{
+		Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint,
+	}
+}
+
 func redirectTo(id raft.NodeID, v *view) *wire.ClientFetchResponse {
 	return &wire.ClientFetchResponse{HighWatermark: v.TopicEnd, LogStart: -1, ReadReplica: id, Hint: noHint}
 }
 
-// releaseReader ends a waiting Fetch when the member stops. The reader goes to its standby or to the leader, without seeing an error.
+// releaseReader ends a waiting Fetch when the member stops. The reader goes to its standby or to the leader.
 func (s *server) releaseReader(r *request) bool {
 	v := s.view.Load()
 	next := v.LeaderForClients()
-	if table := r.Body.(*wire.ClientFetchRequest).Filter; table != nil && table.HasStandby {
+	f := r.Body.(*wire.ClientFetchRequest)
+	if table := f.Filter; table != nil && table.HasStandby {
 		next = table.Standby
 	}
 	if next == raft.None || next == v.Self.ID || !r.followsRedirects() {
 		return false
+	}
+
+	// Unless it is here because the leader is full, such a client takes this member for the leader.
+	// It must find the next one in the metadata, or it would wait for it after a crash.
+	if r.sticky && f.LeaderEpoch < 0 && !s.readers.TakesOverflow() {
+		r.reply(notLeader())
+		return true
 	}
 	r.reply(redirectTo(next, v))
 	return true

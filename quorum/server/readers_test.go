@@ -40,7 +40,7 @@ func newAudience(t *testing.T, q *memquorum.Quorum) *audience {
 
 func (a *audience) client(opts ...kgo.Opt) *kgo.Client {
 	// In a test binary franz-go does not know its version.
-	opts = append([]kgo.Opt{kgo.SoftwareNameAndVersion("kgo", "v1.22.3")}, opts...)
+	opts = append([]kgo.Opt{kgo.SoftwareNameAndVersion("kgo", "v1.22.4")}, opts...)
 	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(a.q.Addresses(config.Client)[0]), kgo.Dialer(a.q.Net.Dial))...)
 	if err != nil {
 		a.t.Fatal(err)
@@ -245,16 +245,22 @@ func (u *unknownTargets) Log(_ kgo.LogLevel, _ string, pairs ...any) {
 // franz-go 1.20.4 to 1.21.3 would never fetch again after such a redirect.
 func TestReadersThatMayStallAreNeverSentToAnUnknownMember(t *testing.T) {
 	for _, c := range []struct {
-		version, rack string
-		readsAt       raft.NodeID
-		sentToUnknown bool
-	}{{"v1.21.3", "", 0, false}, {"v1.21.3", "b", 1000, false}, {"v1.21.4", "", 1000, true}} {
-		t.Run(c.version+" "+c.rack, func(t *testing.T) {
+		software, version, rack string
+		readsAt                 raft.NodeID
+		sentToUnknown           bool
+	}{
+		{"kgo", "v1.21.3", "b", 0, false},
+		{"kgo", "v1.22.3", "b", 0, false},
+		{"kgo", "v1.22.4", "", 1000, true},
+		{"checkout", "1", "", 0, false},
+		{"checkout", "1", "b", 1000, false},
+	} {
+		t.Run(c.software+" "+c.version+" "+c.rack, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				q := memquorum.Start(t, memquorum.Options{Voters: 1})
 				a, unknown := newAudience(t, q), new(unknownTargets)
 				a.write()
-				a.addReaders(1, kgo.SoftwareNameAndVersion("kgo", c.version), kgo.Rack(c.rack), kgo.WithLogger(unknown))
+				a.addReaders(1, kgo.SoftwareNameAndVersion(c.software, c.version), kgo.Rack(c.rack), kgo.WithLogger(unknown))
 				a.expect(5*time.Second, spread{0: 1})
 				observer := q.Add(1000)
 				observer.Properties = append(observer.Properties, "broker.rack=b")
@@ -295,11 +301,10 @@ func TestNoMemberListsTheAddressOfAKilledObserver(t *testing.T) {
 		check := func(when string) {
 			t.Helper()
 			for _, m := range q.Members[:4] {
-				if host, listed := brokersAt(t, q, m, "librdkafka")[1001]; listed {
-					t.Errorf("%s, member %d lists the observer at %s", when, m.ID, host)
-				}
-				if hosts := brokersAt(t, q, m, "kgo"); hosts[1001] != hosts[q.Leader().ID] {
-					t.Errorf("%s, member %d gives franz-go %v, want a stand-in at the leader", when, m.ID, hosts)
+				for _, software := range []string{"librdkafka", "kgo"} {
+					if host, listed := brokersAt(t, q, m, software)[1001]; listed {
+						t.Errorf("%s, member %d gives %s the observer at %s", when, m.ID, software, host)
+					}
 				}
 			}
 		}

@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -28,17 +27,15 @@ type request struct {
 	noAck bool
 	// onLoss, if set, is called if a request with noAck fails.
 	onLoss func(*request, raft.ErrorCode)
-	// named is set if the client has sent its software name. Unlike conn.Software, any goroutine may read it.
-	named bool
+	// named is set if the client has sent its software name, and sticky as isSticky says. Unlike
+	// the fields of conn, any goroutine may read them.
+	named, sticky bool
 	// onStop, if set, is called if the member stops before the request has a result. It reports whether it
 	// has responded. If it has not, the connection is closed.
 	onStop func(*request) bool
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 	audit  *access.Audit        // logs the outcome of an administrative request; nil for all others
 }
-
-// maxSoftwareName is how much of a client library's name its connection keeps.
-const maxSoftwareName = 64
 
 // handle processes a request frame of the given size from a listener. The frame is truncated if it is an oversized
 // Produce. An error closes the connection.
@@ -76,7 +73,8 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return err
 	case decoded.Answer != nil:
 		if decoded.Software != "" {
-			conn.Software = strings.Clone(decoded.Software[:min(len(decoded.Software), maxSoftwareName)])
+			conn.Named = true
+			conn.ComesBack = !isSticky(decoded.Software, decoded.SoftwareVersion)
 			conn.Redirectable = !mayStall(decoded.Software, decoded.SoftwareVersion)
 		}
 		in.Reply(decoded.Answer)
@@ -88,7 +86,10 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return fmt.Errorf("%v with acks=0 names a partition that does not exist: expected partition 0 of topic %s", decoded.Header, codec.Topic)
 	}
 	s.metrics.Requests.Count(listener, decoded.Key)
-	r := &request{Request: decoded, id: s.newID(), conn: conn, codec: codec, in: in, errors: told, named: conn.Software != ""}
+	r := &request{
+		Request: decoded, id: s.newID(), conn: conn, codec: codec, in: in, errors: told,
+		named: conn.Named, sticky: !conn.ComesBack,
+	}
 	if listener == config.External && s.cfg.ServesExternal() {
 		r.route = s.fromOutside
 	}

@@ -125,10 +125,10 @@ type Conn struct {
 	TLS *tls.ConnectionState
 	// Session is per-connection state that belongs to Handle.
 	Session any
-	// Software names the client library, and Redirectable says that it copes with any redirect. Like Session, they
-	// belong to Handle.
-	Software     string
-	Redirectable bool
+	// Named says that the client has sent its library's name, Redirectable that this library copes
+	// with a redirect to an unknown member, and ComesBack that it leaves a member that is gone.
+	// Like Session, they belong to Handle.
+	Named, Redirectable, ComesBack bool
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
 	// Limits.QueuedBytes.

@@ -41,8 +41,9 @@ type Balancer struct {
 	mu       sync.Mutex
 	capacity int
 	conns    map[any]*reader
-	count    int // how many of the connections in conns are served by this member
-	leaving  int // how many of those are already connecting to another member
+	count    int                  // how many of the connections in conns are served by this member
+	leaving  int                  // how many of those are already connecting to another member
+	yielding map[*reader]struct{} // the served readers that can make room for another
 	pool     pool
 	draining bool // see SetDraining
 
@@ -53,6 +54,7 @@ type Balancer struct {
 type reader struct {
 	served      bool
 	leaving     bool
+	yields      bool        // it is sticky, and can be moved to make room for another reader
 	redirected  bool        // the last Fetch was redirected
 	to          raft.NodeID // target of the last redirect
 	refreshed   bool        // the last Fetch was answered with the action Refresh
@@ -69,7 +71,7 @@ type reader struct {
 func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
 	return &Balancer{
 		MovesPerSecond: movesPerSecond, self: self, mode: mode, capacity: capacity,
-		conns: map[any]*reader{}, pool: pool{leader: raft.None},
+		conns: map[any]*reader{}, yielding: map[*reader]struct{}{}, pool: pool{leader: raft.None},
 	}
 }
 
@@ -81,7 +83,11 @@ type Fetch struct {
 	Movable bool // the response may name a preferred read replica
 	// MayStall is set if the client may stop fetching after a redirect to a member that its cached metadata lacks.
 	MayStall bool
-	Reaches  func(raft.NodeID) bool // whether the client has an address for a member
+	// Sticky is set if the client may keep its preferred read replica after that member has gone.
+	Sticky bool
+	// OmitsEpoch is set if the Fetch names no leader epoch, so the client may have missed an election.
+	OmitsEpoch bool
+	Reaches    func(raft.NodeID) bool // whether the client has an address for a member
 	// OfTable is set if the client is a Table, and Awaited if a caller waits for its position, as during a load.
 	OfTable, Awaited bool
 	// Unplaced is set if a Table begins at this member, which no other member has chosen for it. LargeLoad is set if its load
@@ -146,6 +152,7 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 	if f.HasStandby {
 		r.standby = f.Standby
 	}
+	r.yields = f.Sticky && f.Movable && r.hold == 0
 	if f.Movable {
 		d.To = b.target(now, r, f)
 	}
@@ -153,6 +160,9 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 	case d.To != raft.None && b.knowledge(now, r, f, d.To) == unknown:
 		d.Action = Refresh
 		r.lastRefresh, r.nextCheck = now, now
+		if d.To == b.pool.leader { // the refresh alone may take the client there
+			b.pool.addSent(now, d.To)
+		}
 	case d.To != raft.None:
 		d.Action, r.to = Redirect, d.To
 		b.pool.addSent(now, d.To)
@@ -167,7 +177,7 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 }
 
 // isFull reports whether serving r would exceed the capacity.
-func (b *Balancer) isFull(r *reader) bool { return !r.served && b.count >= b.capacity }
+func (b *Balancer) isFull(r *reader) bool { return !r.served && b.count >= b.capacity+b.extraRoom(r) }
 
 func (b *Balancer) setServed(r *reader, served bool) {
 	switch {
@@ -177,6 +187,11 @@ func (b *Balancer) setServed(r *reader, served bool) {
 		b.count--
 	}
 	r.served = served
+	if served && r.yields {
+		b.yielding[r] = struct{}{}
+	} else {
+		delete(b.yielding, r)
+	}
 	b.setLeaving(r, served && r.leaving)
 }
 
@@ -193,7 +208,7 @@ func (b *Balancer) setLeaving(r *reader, leaving bool) {
 // target returns the member that r should move to, or None.
 func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	here, inPool := b.pool.find(b.self)
-	mustLeave := b.isFull(r) || !inPool
+	mustLeave := b.isFull(r) || b.mustYield(r) || !inPool
 	if (now < r.nextCheck && (r.hold > 0 || !mustLeave)) || (f.Stays && !mustLeave) {
 		return raft.None
 	}
@@ -250,9 +265,10 @@ func (b *Balancer) standbyHasRoom(now raft.Instant, r *reader) bool {
 func (b *Balancer) usesAllVoters(f Fetch) bool { return f.OfTable && b.mode == config.ReadAuto }
 
 // belongsAtLeader reports whether a reader for which the leader is the best member is worth a new connection there: because the mode
-// says so, to bring it into its own rack, or as the leader's share of the Tables. Otherwise a reader stays where an election has left it.
+// says so, because it is sticky, to bring it into its own rack, or as the leader's share of the Tables.
+// Otherwise a reader stays where an election has left it.
 func (b *Balancer) belongsAtLeader(here Member, f Fetch) bool {
-	if b.mode == config.ReadLeader || b.usesAllVoters(f) {
+	if b.mode == config.ReadLeader || f.Sticky || b.usesAllVoters(f) {
 		return true
 	}
 	leader, _ := b.pool.find(b.pool.leader)
@@ -306,16 +322,23 @@ func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok b
 	return best, ok
 }
 
-const never = 100 // the rank of a member that gets no readers
+const (
+	first = -1  // a rank before those of every mode
+	never = 100 // the rank of a member that gets no readers
+)
 
 // rank returns how suitable member m is for a reader; lower is better. Other things being equal, the leader
 // ranks before the other voters, which learn of each commit later (but see usesAllVoters). For a client that may stall,
-// it also ranks before the observers outside the client's rack.
+// it also ranks before the observers outside the client's rack, and for a sticky client before all members.
 func (b *Balancer) rank(m Member, f Fetch) int {
 	observer := !m.Voter
 	safeObserver := observer && !f.MayStall
 	near := f.Rack != "" && m.Rack == f.Rack
 	leader := m.ID == b.pool.leader
+	if leader && f.Sticky {
+		return first
+	}
+
 	var preferred []bool
 	switch b.mode {
 	case config.ReadAuto:

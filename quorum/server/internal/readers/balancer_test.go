@@ -26,6 +26,8 @@ type world struct {
 type consumer struct {
 	rack           string
 	mayStall       bool
+	sticky         bool
+	immovable      bool
 	table, loading bool
 	at             raft.NodeID
 }
@@ -72,7 +74,10 @@ func (w *world) run(d time.Duration) map[raft.NodeID]int {
 		for range 2 {
 			w.now = w.now.Add(time.Second / 2)
 			for _, c := range w.readers {
-				f := Fetch{Conn: c, Rack: c.rack, MayStall: c.mayStall, OfTable: c.table, Awaited: c.loading, Movable: true, Reaches: everywhere}
+				f := Fetch{
+					Conn: c, Rack: c.rack, MayStall: c.mayStall, Sticky: c.sticky, OfTable: c.table, Awaited: c.loading,
+					Movable: !c.immovable, Reaches: everywhere,
+				}
 				switch d := w.balancers[c.at].Route(w.now, f); d.Action {
 				case Redirect:
 					c.at = d.To

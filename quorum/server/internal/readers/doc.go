@@ -14,6 +14,7 @@
 //   - Apart from that, a follower keeps the readers that an election has left there, unless the mode or their rack names the leader.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
 //   - A client that may stall on a redirect stays at the leader, unless it is full or outside the client's rack (see refresh.go).
+//   - A client that would wait for a member that has gone reads at the leader whenever that has room (see sticky.go).
 //
 // The package does no I/O and reads no clock. See docs/adr/0025-every-member-places-readers-from-a-shared-pool.md for the alternatives.
 //

@@ -34,10 +34,17 @@ const (
 
 // knowledge returns what the client of r knows about a member of the pool.
 func (b *Balancer) knowledge(now raft.Instant, r *reader, f Fetch, id raft.NodeID) knowledge {
-	if !f.MayStall || id == b.pool.leader {
+	since := b.pool.members[b.pool.index(id)].since
+	toLeader := id == b.pool.leader
+	// A sticky client that has missed an election must find the leader in the metadata. After a
+	// redirect it would keep the leader as its preferred read replica, and wait for it after a crash.
+	if toLeader && f.Sticky && f.OmitsEpoch && r.lastRefresh < since {
+		return unknown
+	}
+	if toLeader || !f.MayStall {
 		return known
 	}
-	since := b.pool.members[b.pool.index(id)].since
+
 	listed := since.Add(listedAfter)
 	wait := refreshTime
 	if b.isFull(r) {
