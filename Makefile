@@ -360,7 +360,7 @@ interop: ## Test with real Apache Kafka and kcat; tests whose programs are missi
 
 CHURN ?= 20
 .PHONY: interop-versions
-interop-versions: ## Run old and new client versions while members come and go, with CHURN=20 seeds starting at FROM=1 (ten minutes)
+interop-versions: ## Audit old and new client versions while members come and go, with CHURN=20 seeds starting at FROM=1 (half an hour)
 	@hack/interop/run -run '^TestVersions' -timeout=0 -versions -seeds=$(CHURN) $(if $(FROM),-from=$(FROM))
 
 CLIENTS ?= .

@@ -17,9 +17,8 @@ import (
 // "member GROUP" prints "record OFFSET" for each record, commits it, and after SIGTERM prints "closed
 // MS". dev.login makes them authenticate. Two scenarios never end: "write" appends every 200 ms and
 // prints each outcome, and "read" prints "record OFFSET" for new records. CLIENT_SETTINGS holds
-// NAME=VALUE pairs that replace the library's defaults. A reader stops polling while the file CLIENT_PAUSE
-// exists. CLIENT_RACK sets the rack of franz-go, kafkajs and aiokafka. CLIENT_ACQUAINTED makes franz-go
-// connect to every member. "load LAST FROM..." reads from each offset FROM up to the record at LAST, and prints
+// NAME=VALUE pairs that replace the library's defaults. audit_clients_test.go describes the scenario "audit".
+// "load LAST FROM..." reads from each offset FROM up to the record at LAST, and prints
 // "FROM OFFSET KEY SIZE" for each record, with the size -1 for a tombstone.
 func clients(t *testing.T) map[string]program {
 	t.Helper()

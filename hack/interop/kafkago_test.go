@@ -19,7 +19,7 @@ func TestKafkaGoReadsEachRecordOnce(t *testing.T) {
 	quorum().output(t, "format", "--cluster-id", newUUID(), "--config", m.config, "--standalone")
 	m.run(t, quorum())
 	cli := program{"env", "QUORUM_BOOTSTRAP_SERVER=" + m.client(), quorumBinary}
-	log := openLog(t, []string{m.client()})
+	log := openLog(t, &client.Client{}, []string{m.client()})
 	stored := func() (offsets []int64) {
 		for r, err := range log.Records(t.Context(), client.ReadOptions{}) {
 			if err != nil {

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 		if lib := os.Getenv("KAFKA_LIB"); lib != "" {
 			builds = append(builds, program{
 				"javac", "-proc:none", "-cp", lib + "/*", "-d", classes,
-				"clients/Client.java", "tools/Tools.java", "tools/Lines.java", "../../docs/examples/Flags.java",
+				"clients/Client.java", "clients/Audit.java", "tools/Tools.java", "tools/Lines.java", "../../docs/examples/Flags.java",
 			})
 		}
 		for _, build := range builds {

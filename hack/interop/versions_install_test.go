@@ -12,50 +12,87 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
-// clientVersion is one version of a client library, as a program that can run the scenario "read".
-type clientVersion struct {
-	name string
-	run  program // nil for quorum/client, which runs in the test's process
-	rack bool    // it sets observerRack as its rack; the others have default settings
-	// redirected says that it reads at an observer in observerRack if there is one, and otherwise at the leader.
-	redirected bool
+// library is one version of a client library, as a program that can run the scenario "audit".
+type library struct {
+	name       string
+	version    string  // empty for the one in the directory clients
+	run        program // nil for quorum/client, which runs in the test's process
+	reads      readLocation
+	needsGroup bool // it cannot read without one
+	copies     int  // how many producers and consumers start together, if more than one
 }
 
-// observerRack is the rack of all observers.
-const observerRack = "a"
+func (l library) String() string { return strings.TrimSpace(l.name + " " + l.version) }
 
-// installVersions installs the versions that docs/kafka-compatibility.md lists.
-func installVersions(t *testing.T) []clientVersion {
+type readLocation int
+
+const (
+	atLeader readLocation = iota
+	atLeaderUnlessFull
+	inItsRack
+	atObservers
+)
+
+// currentLibraries returns every library of the manual, with the settings that docs/clients.md
+// requires, and otherwise with its defaults.
+func currentLibraries(t *testing.T) []library {
 	t.Helper()
-	lib, python := os.Getenv("KAFKA_LIB"), os.Getenv("CLIENTS_PYTHON")
-	if lib == "" || python == "" || os.Getenv("NODE_PATH") == "" {
-		t.Fatal("Java, Python or Node.js is missing: make interop-versions says why")
+	for _, variable := range []string{"KAFKA_LIB", "CLIENTS_PYTHON", "KAFKA_PYTHON_2", "NODE_PATH", "CURRENT_NODE"} {
+		if os.Getenv(variable) == "" {
+			need.Missing(t, "a client is not here: make interop says why")
+		}
 	}
-	all := []clientVersion{{name: "quorum/client", redirected: true}}
-	add := func(name string, redirected bool, run ...string) {
-		all = append(all, clientVersion{name: name, run: run, redirected: redirected})
+
+	const kafkaGoSettings = "CLIENT_SETTINGS=SessionTimeout=6s JoinGroupBackoff=1s Transport.MetadataTTL=500ms"
+	return []library{
+		{name: "Java", run: append(kafka(t, "Client"), "consumer"), reads: atObservers},
+		{name: "librdkafka", run: pythonAudit("librdkafka", ""), reads: atObservers},
+		{name: "franz-go", run: program{goClients, "franz-go"}, reads: atObservers},
+		{name: "sarama", run: program{goClients, "sarama"}, reads: atObservers},
+		{name: "kafka-go", run: program{"env", kafkaGoSettings, goClients, "kafka-go"}},
+		{name: "kafkajs", run: program{"node", "clients/audit.js", "kafkajs"}, reads: atLeaderUnlessFull, needsGroup: true},
+		{name: "@platformatic/kafka", run: program{os.Getenv("CURRENT_NODE"), "clients/audit.js", "platformatic"}, reads: atLeaderUnlessFull, needsGroup: true},
+		{name: "aiokafka", run: pythonAudit("aiokafka", ""), reads: atLeaderUnlessFull},
+		// Each of its clients picks a member at random, and keeps that connection under the member's ID.
+		{name: "kafka-python 2", run: pythonAudit("kafka-python", os.Getenv("KAFKA_PYTHON_2")), copies: 3},
+		{name: "kafka-python 3", run: pythonAudit("kafka-python", ""), reads: inItsRack},
+		{name: "quorum/client", reads: atObservers},
 	}
-	addWithRack := func(name string, run ...string) {
-		run = append([]string{"env", "CLIENT_RACK=" + observerRack}, run...)
-		all = append(all, clientVersion{name: name + ", rack", run: run, rack: true, redirected: true})
+}
+
+// pythonAudit prefers the packages in a directory, unless that is empty.
+func pythonAudit(name, packages string) program {
+	return program{"env", "PYTHONPATH=" + packages, os.Getenv("CLIENTS_PYTHON"), "clients/audit.py", name}
+}
+
+// installVersions returns the current version of each library, followed by those that
+// docs/kafka-compatibility.md lists.
+func installVersions(t *testing.T) (all [][]library) {
+	t.Helper()
+	for _, l := range currentLibraries(t) {
+		all = append(all, []library{l})
 	}
-	addWithAndWithoutRack := func(name string, run ...string) {
-		add(name, false, run...)
-		addWithRack(name, run...)
+	add := func(name, version string, reads readLocation, run ...string) {
+		i := slices.IndexFunc(all, func(l []library) bool { return l[0].name == name })
+		all[i] = append(all[i], library{name: name, version: version, run: run, reads: reads})
 	}
-	logging, _ := filepath.Glob(lib + "/slf4j-*.jar")
+
+	logging, _ := filepath.Glob(os.Getenv("KAFKA_LIB") + "/slf4j-*.jar")
 	for _, v := range documentedVersions(t, "Java") {
 		dir := installOnce(t, "kafka-clients-"+v, "mvn -B -q dependency:copy -DoutputDirectory=. -Dartifact=org.apache.kafka:kafka-clients:"+v)
 		path := strings.Join(append([]string{classes, dir + "/*"}, logging...), ":")
-		add("Java "+v, true, "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		add("Java", v, atObservers, "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 			"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", path, "Client", "classic")
 	}
 	for _, v := range documentedVersions(t, "librdkafka") {
-		dir := installOnce(t, "confluent-kafka-"+v, python+" -m pip install -q --only-binary :all: --target . confluent-kafka=="+v)
-		add("librdkafka "+v, true, "env", "PYTHONPATH="+dir, python, "clients/client.py", "librdkafka")
+		dir := installOnce(t, "confluent-kafka-"+v, "$CLIENTS_PYTHON -m pip install -q --only-binary :all: --target . confluent-kafka=="+v)
+		add("librdkafka", v, atObservers, pythonAudit("librdkafka", dir)...)
 	}
+
 	// The program in clients has all Go libraries, so one build serves a version of each.
 	kafkaGo := documentedVersions(t, "kafka-go")[0]
 	franz, sarama := documentedVersions(t, "franz-go"), documentedVersions(t, "sarama")
@@ -69,25 +106,16 @@ func installVersions(t *testing.T) []clientVersion {
 		built = append(built, dir+"/clients")
 	}
 	for i, v := range franz {
-		if i < slices.Index(franz, "1.21.4") {
-			addWithAndWithoutRack("franz-go "+v, built[i], "franz-go")
-		} else {
-			add("franz-go "+v, true, built[i], "franz-go")
+		reads := atObservers
+		if i < slices.Index(franz, "1.22.4") {
+			reads = atLeaderUnlessFull
 		}
+		add("franz-go", v, reads, built[i], "franz-go")
 	}
 	for i, v := range sarama {
 		// Older versions of sarama assume a Kafka without preferred read replicas.
-		add("sarama "+v, true, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
+		add("sarama", v, atObservers, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
 	}
-	add("kafka-go "+kafkaGo, false, built[0], "kafka-go")
-	// After it has lost the coordinator, kafka-go joins as a new member, and waits for its old session to expire.
-	add("kafka-go "+kafkaGo+", group", false, "env", "CLIENT_GROUP=kafka-go", "CLIENT_SETTINGS=SessionTimeout=6s JoinGroupBackoff=1s", built[0], "kafka-go")
-	newest := clients(t)
-	add("kafkajs", false, newest["kafkajs"]...)
-	// The members have IP addresses, for which docs/kafka-compatibility.md requires this setting.
-	addWithRack("kafkajs", append([]string{"env", "CLIENT_SETTINGS=metadataMaxAge=10000"}, newest["kafkajs"]...)...)
-	addWithAndWithoutRack("aiokafka", newest["aiokafka"]...)
-	add("kafka-python", false, newest["kafka-python"]...)
 	return all
 }
 

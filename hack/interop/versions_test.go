@@ -5,6 +5,7 @@ package interop
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -12,7 +13,8 @@ import (
 
 var versions = flag.Bool("versions", false, "run the tests with old versions of the clients")
 
-func needVersions(t *testing.T) []clientVersion {
+// needVersions returns the versions of each library.
+func needVersions(t *testing.T) [][]library {
 	t.Helper()
 	if !*versions {
 		t.Skip("it installs and builds old clients: run make interop-versions")
@@ -22,53 +24,119 @@ func needVersions(t *testing.T) []clientVersion {
 
 // Each client version reads where docs/kafka-compatibility.md says, while observers come and go.
 func TestVersionsReadAtTheDocumentedMembers(t *testing.T) {
-	all := needVersions(t)
+	all := slices.Concat(needVersions(t)...)
 	t.Parallel()
-	a := startAudience(t, all)
-	redirected := 0
-	for _, v := range all {
-		if v.redirected {
-			redirected++
-		}
-	}
-	first, second := a.newObserver(1000), a.newObserver(1001)
-	for _, step := range []struct {
-		name     string
-		do       func()
-		observer *member // that runs afterwards
-	}{
-		{"add an observer", func() { a.start(first) }, first},
-		{"hand off", func() { dev{controller: a.controllers()}.handOff(t) }, first},
-		{"stop it", func() { first.process.Send(syscall.SIGTERM) }, nil},
-		{"add another", func() { a.start(second) }, second},
-		{"kill it", func() { second.process.Kill() }, nil},
-	} {
-		step.do()
-		want := placement{atVoters: len(all)}
-		if step.observer != nil {
-			want = placement{atVoters: len(all) - redirected, atObserver: redirected}
-		}
-		time.Sleep(10 * time.Second) // a member counts a reader for six seconds after it has left
-		until(t, 2*time.Minute, time.Second, func() string {
-			if got := (placement{countReaders(a.voters...), countReaders(step.observer)}); got != want {
-				return fmt.Sprintf("the readers to be %+v after the step %q, not %+v", want, step.name, got)
+	a := startAudit(startAuditedQuorum(t, quorum(), deployment{}), all)
+	var spread placement
+	for _, app := range a.applications {
+		for _, rack := range []string{"", observerRack} {
+			a.newStream(app, reading, rack)
+			if app.reads == atObservers || (app.reads == inItsRack && rack != "") {
+				spread.atObservers++
+			} else {
+				spread.atVoters++
 			}
-			return ""
-		})
-		if behind := a.await(a.written.last(), time.Minute); behind != nil {
-			t.Fatalf("after the step %q, %s gets no records. Its log ends:\n%s", step.name, behind[0].name, behind[0].lastLines())
 		}
 	}
-	a.checkOrder()
+	a.settle("the start")
+
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		observer := a.addObserver()
+		a.expect("adding an observer", spread)
+		a.handOff(a.followers()[0])
+		a.expect("a handoff", spread)
+		a.stop(observer, signal)
+		a.expect("the observer's exit", placement{atVoters: len(a.streams)})
+	}
+	a.compareWithLog()
 }
 
-type placement struct{ atVoters, atObserver int }
+// The members are upgraded in the operator's order, while 0.10.0 has sticky readers at the observers.
+func TestVersionsReturnToTheLeaderInAnUpgrade(t *testing.T) {
+	sticky, old := stickyVersions(t), released(t, "f1781825") // 0.10.0
+	t.Parallel()
+	a := startAudit(startAuditedQuorum(t, old, deployment{names: true}), sticky)
+	a.addObserver()
+	a.addObserver()
+	a.startCopies(observerRack)
+	a.expect("the start", placement{atObservers: len(sticky)})
 
-func countReaders(members ...*member) (n int) {
-	for _, m := range members {
-		if m == nil {
-			continue
+	a.binary = quorum()
+	for _, m := range slices.Concat(a.observers, a.followers(), []*auditedMember{a.leader()}) {
+		if m == a.leader() {
+			a.handOff(a.followers()[0])
+			a.settle("the handoff")
 		}
+		a.stop(m, syscall.SIGTERM)
+		a.start(m)
+		a.settle(fmt.Sprint("the upgrade of member ", m.id))
+	}
+	a.expect("the upgrade", placement{atVoters: len(sticky)})
+
+	for _, m := range a.observers {
+		a.stop(m, syscall.SIGKILL)
+	}
+	a.settle("the loss of the observers")
+	a.compareWithLog()
+}
+
+// A full leader sends sticky readers on. They wait for a crashed member, and return when the leader has room.
+func TestVersionsOverflowFromAFullLeader(t *testing.T) {
+	sticky := stickyVersions(t)
+	t.Parallel()
+	const capacity = 120
+	q := startAuditedQuorum(t, quorum(), deployment{lines: []string{fmt.Sprint("max.connections=", capacity*4/3)}})
+	a := startAudit(q, append(sticky, library{name: "kafka-go", run: program{goClients, "kafka-go"}}))
+	observer, kafkaGo := a.addObserver(), a.applications[len(sticky)]
+	for _, app := range a.applications[:len(sticky)] {
+		a.newStream(app, reading, "")
+	}
+	a.expect("the start", placement{atVoters: len(sticky)})
+
+	for range capacity { // it can read only at the leader
+		a.newStream(kafkaGo, reading, "")
+		time.Sleep(50 * time.Millisecond)
+	}
+	a.expect("filling the leader", placement{atVoters: capacity, atObservers: len(sticky)})
+
+	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+		a.stop(observer, signal)
+		a.start(observer)
+		a.settle("the observer's return")
+	}
+
+	for _, s := range a.streams[len(sticky):] {
+		a.closeActiveClient(s)
+	}
+	a.streams = a.streams[:len(sticky)]
+	a.expect("emptying the leader", placement{atVoters: len(sticky)})
+	a.stop(observer, syscall.SIGKILL)
+	a.settle("the loss of the observer")
+	a.compareWithLog()
+}
+
+func stickyVersions(t *testing.T) []library {
+	t.Helper()
+	return slices.DeleteFunc(slices.Concat(needVersions(t)...), func(l library) bool { return l.reads != atLeaderUnlessFull })
+}
+
+type placement struct{ atVoters, atObservers int }
+
+// expect waits until the members count these readers, and all clients make progress.
+func (a *audit) expect(after string, want placement) {
+	a.t.Helper()
+	time.Sleep(10 * time.Second) // a member counts a reader for six seconds after it has left
+	until(a.t, auditPatience, time.Second, func() string {
+		if got := (placement{atVoters: countReaders(a.voters), atObservers: countReaders(a.observers)}); got != want {
+			return fmt.Sprintf("the readers to be %+v after %s, not %+v", want, after, got)
+		}
+		return ""
+	})
+	a.settle(after)
+}
+
+func countReaders(members []*auditedMember) (n int) {
+	for _, m := range running(members) {
 		if s, err := m.status(); err == nil && s.Readers != nil {
 			n += int(*s.Readers)
 		}

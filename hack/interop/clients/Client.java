@@ -1,4 +1,3 @@
-import java.io.File;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -54,6 +53,8 @@ public class Client {
         }
         if (args[3].equals("read")) {
             read(p);
+        } else if (args[3].equals("audit")) {
+            Audit.serve(p, args[0], topic);
         } else if (args[3].equals("load")) {
             for (int i = 5; i < args.length; i++) load(p, Long.parseLong(args[i]), Long.parseLong(args[4]));
         } else if (args[3].equals("member")) {
@@ -65,14 +66,12 @@ public class Client {
         }
     }
 
-    static void read(Properties p) throws InterruptedException {
-        var pause = new File(System.getenv().getOrDefault("CLIENT_PAUSE", ""));
+    static void read(Properties p) {
         var consumer = new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         consumer.assign(List.of(new TopicPartition(topic, 0)));
         while (true) {
             for (var r : consumer.poll(Duration.ofSeconds(1))) {
                 System.out.println("record " + r.offset());
-                while (pause.isFile()) Thread.sleep(100);
             }
         }
     }

@@ -1,18 +1,8 @@
 // Plays a scenario with kafkajs: client.js SERVERS TOPIC SCENARIO [GROUP]. See clients_test.go.
-const { existsSync, readFileSync } = require('fs')
 const { Kafka, logLevel } = require('kafkajs')
+const { login, settings } = require('./common')
 
 const [, , servers, topic, scenario, groupId] = process.argv
-const { LOGIN_USER: username, LOGIN_PASSWORD: password, LOGIN_CA, LOGIN_TLS } = process.env
-const login = username && {
-  ssl: { ca: readFileSync(LOGIN_CA), minVersion: LOGIN_TLS, maxVersion: LOGIN_TLS },
-  sasl: { mechanism: 'scram-sha-512', username, password }
-}
-const settings = {} // each of kafkajs's constructors takes the keys that it knows
-for (const [, name, value] of (process.env.CLIENT_SETTINGS ?? '').matchAll(/(\S+)=(\d+)/g)) {
-  if (name.startsWith('retry.')) settings.retry = { ...settings.retry, [name.slice('retry.'.length)]: Number(value) }
-  else settings[name] = Number(value)
-}
 const kafka = new Kafka({ clientId: 'interop', brokers: servers.split(','), logLevel: logLevel.ERROR, ...login, ...settings })
 const producer = kafka.producer({ idempotent: scenario !== 'busy', ...settings })
 const pause = ms => new Promise(resolve => setTimeout(resolve, ms))
@@ -68,14 +58,13 @@ async function member() {
 }
 
 async function read() {
-  const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, rackId: process.env.CLIENT_RACK, ...settings })
+  const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, ...settings })
   await consumer.connect()
   await consumer.subscribe({ topic })
   // kafkajs rejoins its group when it moves. Without its default commits it would resume at the end, and skip records.
   await consumer.run({
     eachMessage: async ({ message }) => {
       console.log('record', message.offset)
-      while (existsSync(process.env.CLIENT_PAUSE ?? '')) await pause(100)
     }
   })
 }

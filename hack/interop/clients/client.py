@@ -3,34 +3,17 @@ import asyncio
 import logging
 import os
 import signal
-import ssl
 import sys
 import threading
 import time
 
-client, servers, topic, scenario = sys.argv[1:5]
+from common import pure, rdkafka, say
+
+client, _, topic, scenario = sys.argv[1:5]
 group = sys.argv[-1]
 logging.basicConfig(level=logging.WARNING)
 patience = 60
 stop = threading.Event()
-
-rdkafka = {"bootstrap.servers": servers}  # settings of librdkafka
-pure = {"bootstrap_servers": servers.split(",")}  # settings of the two pure-Python clients
-for setting in os.getenv("CLIENT_SETTINGS", "").split():
-    name, number = setting.split("=")
-    rdkafka[name] = pure[name] = int(number)
-if user := os.getenv("LOGIN_USER"):
-    password, authority = os.environ["LOGIN_PASSWORD"], os.environ["LOGIN_CA"]
-    context = ssl.create_default_context(cafile=authority)
-    context.minimum_version = context.maximum_version = ssl.TLSVersion[os.environ["LOGIN_TLS"].replace(".", "_")]
-    rdkafka |= {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512", "ssl.ca.location": authority}
-    rdkafka |= {"sasl.username": user, "sasl.password": password}
-    pure |= {"security_protocol": "SASL_SSL", "sasl_mechanism": "SCRAM-SHA-512", "ssl_context": context}
-    pure |= {"sasl_plain_username": user, "sasl_plain_password": password}
-
-
-def say(*words):
-    os.write(1, (" ".join(map(str, words)) + "\n").encode())
 
 
 def said(outcomes):
@@ -122,16 +105,6 @@ async def aiokafka():
         await asyncio.sleep(0.2)
 
 
-def paused() -> bool:
-    return os.path.exists(os.getenv("CLIENT_PAUSE", ""))
-
-
-def received(offset: int) -> None:
-    say("record", offset)
-    while paused():
-        time.sleep(0.1)
-
-
 def librdkafka_reader() -> None:
     from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 
@@ -139,7 +112,7 @@ def librdkafka_reader() -> None:
     c.assign([TopicPartition(topic, 0, OFFSET_END)])
     while True:
         if (m := c.poll(1)) is not None and not m.error():
-            received(m.offset())
+            say("record", m.offset())
 
 
 def kafka_python_reader() -> None:
@@ -151,17 +124,15 @@ def kafka_python_reader() -> None:
         time.sleep(0.1)
     c.assign([TopicPartition(topic, 0)])
     for m in c:
-        received(m.offset)
+        say("record", m.offset)
 
 
 async def aiokafka_reader() -> None:
     from aiokafka import AIOKafkaConsumer
 
-    async with AIOKafkaConsumer(topic, **pure, client_rack=os.getenv("CLIENT_RACK")) as c:
+    async with AIOKafkaConsumer(topic, **pure) as c:
         async for m in c:
             say("record", m.offset)
-            while paused():
-                await asyncio.sleep(0.1)
 
 
 def loaded(start: int, offset: int, key: bytes, value: bytes | None) -> bool:

@@ -49,10 +49,7 @@ func franzProducer() func([]byte) error {
 }
 
 func franzReader() {
-	client := franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.Rack(os.Getenv("CLIENT_RACK")))
-	if os.Getenv("CLIENT_ACQUAINTED") != "" {
-		go meetMembers(client)
-	}
+	client := franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	for {
 		client.PollFetches(context.Background()).EachRecord(func(r *kgo.Record) { received(r.Offset) })
 	}

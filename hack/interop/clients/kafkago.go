@@ -21,7 +21,7 @@ func duration(name string) time.Duration {
 	return 0
 }
 
-func kafkaGoProducer() func([]byte) error {
+func kafkaGoWriter() *kafka.Writer {
 	transport := &kafka.Transport{DialTimeout: duration("Transport.DialTimeout"), MetadataTTL: duration("Transport.MetadataTTL")}
 	if user != "" {
 		transport.TLS, transport.SASL = encryption(), must(scram.Mechanism(scram.SHA512, user, password))
@@ -33,6 +33,11 @@ func kafkaGoProducer() func([]byte) error {
 	if attempts, set := settings()["MaxAttempts"]; set {
 		writer.MaxAttempts = must(strconv.Atoi(attempts))
 	}
+	return writer
+}
+
+func kafkaGoProducer() func([]byte) error {
+	writer := kafkaGoWriter()
 	return func(value []byte) error {
 		return writer.WriteMessages(context.Background(), kafka.Message{Key: []byte("k"), Value: value})
 	}

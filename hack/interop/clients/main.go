@@ -41,6 +41,10 @@ func main() {
 		member = kafkaGoMember
 		records = kafkaGoRecords
 	}
+	if scenario == "audit" {
+		serveAudit(os.Args[1])
+		return
+	}
 	if scenario == "load" {
 		load(records, os.Args[5], os.Args[6:])
 		return
@@ -121,16 +125,7 @@ func load(records func(from int64) iter.Seq[record], last string, starts []strin
 	}
 }
 
-// received prints a record's offset. While the file CLIENT_PAUSE exists, it then blocks like a slow application.
-func received(offset int64) {
-	fmt.Println("record", offset)
-	for {
-		if _, err := os.Stat(os.Getenv("CLIENT_PAUSE")); err != nil {
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-}
+func received(offset int64) { fmt.Println("record", offset) }
 
 // settings returns the NAME=VALUE pairs in CLIENT_SETTINGS.
 func settings() map[string]string {

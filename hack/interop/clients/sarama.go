@@ -41,7 +41,7 @@ func (l *login) Begin(user, password, as string) error {
 	return nil
 }
 
-func saramaProducer() func([]byte) error {
+func saramaProducerConfig() *sarama.Config {
 	c := saramaConfig()
 	c.Version = sarama.V2_8_0_0
 	c.Producer.Idempotent = true
@@ -50,7 +50,11 @@ func saramaProducer() func([]byte) error {
 	c.Producer.Return.Successes = true
 	c.Producer.MaxMessageBytes = 30 << 20
 	c.Producer.Retry.Max = 100 // by default it gives up within half a second
-	producer := must(sarama.NewSyncProducer(servers, c))
+	return c
+}
+
+func saramaProducer() func([]byte) error {
+	producer := must(sarama.NewSyncProducer(servers, saramaProducerConfig()))
 	return func(value []byte) error {
 		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Key: sarama.StringEncoder("k"), Value: sarama.ByteEncoder(value)})
 		return err

@@ -1,0 +1,195 @@
+//go:build interop
+
+package interop
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+// In the scenario "audit", one process runs many independent clients of a library. It reads lines
+// "ROLE,ID,GROUP,RACK". The role "write" starts a producer that appends a new key at each full second,
+// except while the file CLIENT_IDLE exists. "read" starts a consumer at the beginning of the log, and
+// "close" closes one. While the file CLIENT_PAUSE exists, some consumers stop polling, like a slow
+// application. CLIENT_ACQUAINTED=true makes franz-go connect to every member. The process prints:
+//
+//	ID wrote KEY            the library has reported a write as successful
+//	ID record KEY OFFSET
+//	ID error TEXT           the client goes on
+//	ID failed TEXT          the client has ended, and the process creates a new one
+
+// application is the process of one library.
+type application struct {
+	library
+	commands io.Writer
+
+	// The audit's mutex guards these.
+	clients map[string]*stream // by ID
+	output  []string           // the lines that report no write or record
+}
+
+// stream is what a producer has written, or what a consumer or a whole group has received.
+type stream struct {
+	app      *application
+	name     string
+	role     role
+	entries  []entry
+	closed   string   // the ID of a client that was told to close
+	failures []string // of clients that ended after the first entry
+}
+
+type role string
+
+const (
+	writing role = "producer"
+	reading role = "consumer"
+	grouped role = "group"
+)
+
+type entry struct {
+	client, key string
+	offset      int64 // unknown for a write
+	at          time.Time
+}
+
+func (s *stream) String() string { return fmt.Sprintf("%s: %s %s", s.app, s.role, s.name) }
+
+func (s *stream) last() entry {
+	if len(s.entries) == 0 {
+		return entry{offset: -1}
+	}
+	return s.entries[len(s.entries)-1]
+}
+
+func (a *audit) startApplication(l library, env program) {
+	a.t.Helper()
+	app := &application{library: l, clients: map[string]*stream{}}
+	a.applications = append(a.applications, app)
+	if l.run == nil {
+		return
+	}
+
+	words := slices.Concat(env, l.run, []string{strings.Join(a.servers, ","), clusterMetadata.name, "audit"})
+	cmd := exec.CommandContext(a.t.Context(), words[0], words[1:]...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	output, err := cmd.StdoutPipe()
+	a.check(err)
+	cmd.Stderr = cmd.Stdout
+	app.commands, err = cmd.StdinPipe()
+	a.check(err)
+	a.check(cmd.Start())
+
+	a.background.Go(func() {
+		lines := bufio.NewReader(output)
+		for line, err := lines.ReadString('\n'); err == nil; line, err = lines.ReadString('\n') {
+			a.parse(app, strings.TrimSpace(line))
+		}
+		a.parse(app, fmt.Sprint("the process has exited: ", cmd.Wait()))
+	})
+}
+
+func (a *audit) parse(app *application, line string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	words := append(strings.Fields(line), "", "", "", "")
+	s, event := app.clients[words[0]], words[1]
+	if s != nil && (event == "wrote" || event == "record") {
+		offset, _ := strconv.ParseInt(words[3], 10, 64) // a write has none
+		s.entries = append(s.entries, entry{client: words[0], key: words[2], offset: offset, at: time.Now()})
+		return
+	}
+
+	if s != nil && event == "failed" && len(s.entries) > 0 {
+		s.failures = append(s.failures, line)
+	}
+	app.output = append(app.output, fmt.Sprintf("%s %.300s", clock(), line))
+}
+
+func clock() string { return time.Now().Format("15:04:05.0") }
+
+// newStream starts a producer, a consumer, or the first member of a group.
+func (a *audit) newStream(app *application, r role, rack string) *stream {
+	if r == reading && app.needsGroup {
+		r = grouped
+	}
+	s := &stream{app: app, role: r, name: fmt.Sprint("s", len(a.streams))}
+	a.streams = append(a.streams, s)
+	a.startClient(s, rack)
+	return s
+}
+
+func (a *audit) startClient(s *stream, rack string) {
+	a.mu.Lock()
+	id := fmt.Sprint(s.name, "-", len(s.app.clients))
+	s.app.clients[id] = s
+	a.mu.Unlock()
+
+	switch {
+	case s.app.run == nil:
+		a.startOwnClient(s, id)
+	case s.role == writing:
+		fmt.Fprintf(s.app.commands, "write,%s,,\n", id)
+	case s.role == reading:
+		fmt.Fprintf(s.app.commands, "read,%s,,%s\n", id, rack)
+	default:
+		fmt.Fprintf(s.app.commands, "read,%s,%s,%s\n", id, s.name, rack)
+	}
+}
+
+// closeActiveClient closes the consumer that got the stream's last record.
+func (a *audit) closeActiveClient(s *stream) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s.closed = s.last().client
+	fmt.Fprintf(s.app.commands, "close,%s,,\n", s.closed)
+}
+
+// startOwnClient plays the scenario with quorum/client, in the test's process.
+func (a *audit) startOwnClient(s *stream, id string) {
+	ctx, log := a.t.Context(), a.openLog(a.servers)
+	waitWhileExists := func(file string) {
+		for _, err := os.Stat(file); err == nil && ctx.Err() == nil; _, err = os.Stat(file) {
+			time.Sleep(auditPoll)
+		}
+	}
+
+	if s.role == writing {
+		a.background.Go(func() {
+			for ; ctx.Err() == nil; sleepUntilNextWrites() {
+				waitWhileExists(a.fileFor(idle))
+				key := fmt.Sprint(id, "/", time.Now().UnixNano())
+				if _, err := log.Append(ctx, []byte(key), []byte(key)); err != nil {
+					a.parse(s.app, fmt.Sprint(id, " failed ", err))
+				} else {
+					a.parse(s.app, id+" wrote "+key)
+				}
+			}
+		})
+		return
+	}
+
+	a.background.Go(func() {
+		for r, err := range log.Records(ctx, client.ReadOptions{Follow: true}) {
+			if err != nil {
+				a.parse(s.app, fmt.Sprint(id, " failed ", err))
+				return
+			}
+			a.parse(s.app, fmt.Sprintf("%s record %s %d", id, r.Key, r.Offset))
+			waitWhileExists(a.fileFor(paused))
+		}
+	})
+}
+
+func sleepUntilNextWrites() {
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+}

@@ -1,0 +1,74 @@
+// Plays the scenario "audit" in Node.js: audit.js kafkajs|platformatic SERVERS TOPIC. See audit_clients_test.go.
+const { existsSync } = require('fs')
+const { createInterface } = require('readline')
+const { setTimeout: sleep } = require('timers/promises')
+const { login, settings } = require('./common')
+
+const [, , library, servers, topic] = process.argv
+const describe = e => [e.message, ...[e.errors?.at(-1), e.cause].filter(Boolean).map(describe)].join(': ')
+
+async function write(id, send) {
+  for (;;) {
+    await sleep(1000 - (Date.now() % 1000))
+    if (existsSync(process.env.CLIENT_IDLE)) continue
+    const key = `${id}/${Date.now()}`
+    await send(Buffer.from(key)).then(() => console.log(id, 'wrote', key), e => console.log(id, 'error', describe(e)))
+  }
+}
+
+async function received(id, { key, offset }) {
+  console.log(`${id} record ${key} ${offset}`)
+  while (existsSync(process.env.CLIENT_PAUSE)) await sleep(200)
+}
+
+async function kafkajs({ role, id, group, rack, closed }) {
+  const { Kafka, logLevel } = require('kafkajs')
+  const kafka = new Kafka({ brokers: servers.split(','), logLevel: logLevel.ERROR, ...login, ...settings })
+  if (role === 'write') {
+    const producer = kafka.producer({ idempotent: true, ...settings })
+    await producer.connect()
+    return write(id, key => producer.send({ topic, messages: [{ key, value: key }] }))
+  }
+
+  const consumer = kafka.consumer({ groupId: group, rackId: rack, ...settings })
+  const crashed = new Promise((_, reject) => consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error)))
+  await consumer.connect()
+  await consumer.subscribe({ topic, fromBeginning: true })
+  await Promise.race([crashed, consumer.run({ eachMessage: ({ message }) => received(id, message) }).then(() => closed)])
+  await consumer.disconnect()
+}
+
+async function platformatic({ role, id, group, rack, closed }) {
+  const { Consumer, Producer } = require('@platformatic/kafka')
+  const secure = login && { tls: login.ssl, sasl: { ...login.sasl, mechanism: 'SCRAM-SHA-512' } }
+  const options = { clientId: id, bootstrapBrokers: servers.split(','), ...secure }
+  if (role === 'write') {
+    const producer = new Producer({ ...options, idempotent: true })
+    return write(id, key => producer.send({ messages: [{ topic, key, value: key }] }))
+  }
+
+  const consumer = new Consumer({ ...options, groupId: group, ...(rack && { clientRack: rack }) })
+  consumer.on('error', e => console.log(id, 'error', describe(e)))
+  const read = async () => {
+    // Its automatic commit includes the records that the application has not taken from the stream yet.
+    const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest', autocommit: false })
+    for await (const message of stream) {
+      await received(id, message)
+      if (stream.readableLength === 0) await message.commit().catch(e => console.log(id, 'error', describe(e)))
+    }
+    throw new Error('the stream has ended')
+  }
+  await Promise.race([read(), closed]).finally(() => consumer.close(true))
+}
+
+const closers = new Map()
+createInterface({ input: process.stdin }).on('line', async command => {
+  const [role, id, group, rack] = command.split(',')
+  if (role === 'close') return closers.get(id)()
+
+  let open = true
+  const closed = new Promise(resolve => closers.set(id, resolve)).then(() => { open = false })
+  for (; open; await sleep(1000)) {
+    await { kafkajs, platformatic }[library]({ role, id, group, rack, closed }).catch(e => console.log(id, 'failed', describe(e)))
+  }
+})

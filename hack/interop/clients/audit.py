@@ -1,0 +1,134 @@
+"""Plays the scenario "audit" with a client in Python: audit.py CLIENT SERVERS TOPIC. See audit_clients_test.go."""
+import asyncio
+import importlib
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import dataclass
+from typing import NoReturn
+
+from common import pure, rdkafka, say
+
+library, _, topic = sys.argv[1:4]
+closed: set[str] = set()
+
+
+def exists(variable: str) -> bool:
+    return os.path.exists(os.environ[variable])
+
+
+@dataclass
+class Client:
+    role: str
+    id: str
+    group: str
+    rack: str
+
+    def write(self, send: Callable[[bytes], object]) -> NoReturn:
+        while True:
+            time.sleep(1 - time.time() % 1)
+            if exists("CLIENT_IDLE"):
+                continue
+            key = f"{self.id}/{time.time_ns()}"
+            try:
+                send(key.encode())
+                say(self.id, "wrote", key)
+            except Exception as e:
+                say(self.id, "error", repr(e))
+
+    def polls(self) -> bool:
+        while not self.group and exists("CLIENT_PAUSE"):
+            time.sleep(0.2)
+        return self.id not in closed
+
+    def run(self) -> None:
+        while self.id not in closed:
+            try:
+                play(self)
+            except Exception as e:
+                say(self.id, "failed", repr(e))
+                time.sleep(1)
+
+
+def librdkafka(c: Client) -> None:
+    if c.role == "write":
+        producer = module.Producer({**rdkafka, "enable.idempotence": True})
+
+        def send(key: bytes) -> None:
+            errors: list[object] = []
+            producer.produce(topic, key=key, value=key, on_delivery=lambda error, _: errors.append(error))
+            producer.flush()
+            if errors[0]:
+                raise module.KafkaException(errors[0])
+
+        c.write(send)
+
+    settings = {"group.id": c.group or c.id, "enable.auto.commit": bool(c.group), "auto.offset.reset": "earliest", "client.rack": c.rack}
+    with closing(module.Consumer(rdkafka | settings)) as consumer:
+        if c.group:
+            consumer.subscribe([topic])
+        else:
+            consumer.assign([module.TopicPartition(topic, 0, module.OFFSET_BEGINNING)])
+        while c.polls():
+            if (m := consumer.poll(1)) is None:
+                continue
+            if m.error():
+                say(c.id, "error", m.error())
+            else:
+                say(c.id, "record", m.key().decode(), m.offset())
+
+
+def kafka_python(c: Client) -> None:
+    if c.role == "write":
+        producer = module.KafkaProducer(**pure)
+        c.write(lambda key: producer.send(topic, key=key, value=key).get())
+
+    rack = {"client_rack": c.rack} if "client_rack" in module.KafkaConsumer.DEFAULT_CONFIG else {}
+    with closing(module.KafkaConsumer(**pure, **rack, group_id=c.group or None, auto_offset_reset="earliest")) as consumer:
+        while not consumer.partitions_for_topic(topic):  # see kafka_python_reader in client.py
+            time.sleep(0.1)
+        if c.group:
+            consumer.subscribe([topic])
+        else:
+            consumer.assign([module.TopicPartition(topic, 0)])
+        while c.polls():
+            for records in consumer.poll(5000).values():
+                for m in records:
+                    say(c.id, "record", m.key.decode(), m.offset)
+
+
+async def aiokafka(c: Client) -> None:
+    if c.role == "write":
+        loop = asyncio.get_running_loop()
+        async with module.AIOKafkaProducer(**pure, enable_idempotence=True) as producer:
+
+            def send(key: bytes) -> None:
+                asyncio.run_coroutine_threadsafe(producer.send_and_wait(topic, key=key, value=key), loop).result()
+
+            await asyncio.to_thread(c.write, send)
+
+    settings = {"group_id": c.group or None, "client_rack": c.rack or None, "auto_offset_reset": "earliest"}
+    async with module.AIOKafkaConsumer(topic, **pure, **settings) as consumer:
+        while await asyncio.to_thread(c.polls):
+            for records in (await consumer.getmany(timeout_ms=1000)).values():
+                for m in records:
+                    say(c.id, "record", m.key.decode(), m.offset)
+
+
+libraries: dict[str, tuple[str, Callable[[Client], None]]] = {
+    "librdkafka": ("confluent_kafka", librdkafka),
+    "kafka-python": ("kafka", kafka_python),
+    "aiokafka": ("aiokafka", lambda c: asyncio.run(aiokafka(c))),
+}
+module_name, play = libraries[library]
+module = importlib.import_module(module_name)
+
+for command in sys.stdin:
+    client = Client(*command.strip().split(","))
+    if client.role == "close":
+        closed.add(client.id)
+    else:
+        threading.Thread(target=client.run, daemon=True).start()
