@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,7 +25,8 @@ func examples(t *testing.T, page string) map[string]string {
 }
 
 // TestExamplesOfTheClientsPage runs each program of docs/clients.md with the files of a user. It also
-// runs them against a plaintext quorum, without the lines that the page says to leave out.
+// runs them against a plaintext quorum, without the lines that the page says to leave out. Each
+// example must read what all of them write, with values that a library would compress.
 func TestExamplesOfTheClientsPage(t *testing.T) {
 	inTurn(t, asking)
 	secure, plain := startDev(t, "--tls"), startDev(t)
@@ -32,7 +34,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 	login := regexp.MustCompile(`(?m)^.*(//|#) login$`)
 	kcat, _ := exec.LookPath("kcat")
 	lib, python := os.Getenv("KAFKA_LIB"), os.Getenv("CLIENTS_PYTHON")
-	for _, test := range []struct {
+	tests := []struct {
 		language, file string
 		needs          string // empty if the client is not installed
 		run            program
@@ -42,22 +44,40 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 		{"java", "Example.java", lib, java()},
 		{"python", "example.py", python, program{python}},
 		{"js", "example.js", os.Getenv("NODE_PATH"), program{"node"}},
-	} {
-		t.Run(test.language, func(t *testing.T) {
-			if test.needs == "" {
-				need.Missing(t, "the client is not here: make interop says why")
+	}
+
+	// play runs an example, and expects the values of these writers in its output.
+	play := func(t *testing.T, i int, d dev, writers []string) {
+		t.Helper()
+		test := tests[i]
+		value := func(language string) string { return strings.Repeat(language, 500) }
+		text := strings.ReplaceAll(examples(t, "clients.md")[test.language], "/etc/orders", secure.userFile("dev", ""))
+		if d == plain {
+			text = login.ReplaceAllString(text, "")
+		}
+		text = strings.NewReplacer("greeting", test.language, "hello", value(test.language)).Replace(text)
+
+		out := append(program{"env", "BOOTSTRAP=" + d.bootstrap}, test.run...).output(t, writeFile(t, test.file, text))
+		for _, writer := range writers {
+			if !strings.Contains(out, writer+"="+value(writer)+"\n") {
+				t.Errorf("the output lacks the record of the example in %s:\n%s", writer, out)
 			}
-			text := examples(t, "clients.md")[test.language]
-			for d, text := range map[dev]string{
-				secure: strings.ReplaceAll(text, "/etc/orders", secure.userFile("dev", "")),
-				plain:  login.ReplaceAllString(text, ""),
-			} {
-				out := append(program{"env", "BOOTSTRAP=" + d.bootstrap}, test.run...).output(t, writeFile(t, test.file, text))
-				if !strings.Contains(out, "greeting=hello\n") {
-					t.Errorf("%s\nprints:\n%s", text, out)
+		}
+	}
+
+	// The two quorums get the examples in opposite orders, so each one runs after every other.
+	for name, d := range map[string]dev{"TLS": secure, "plaintext": plain} {
+		var writers []string
+		for i, test := range tests {
+			t.Run(test.language+" with "+name, func(t *testing.T) {
+				if test.needs == "" {
+					need.Missing(t, "the client is not here: make interop says why")
 				}
-			}
-		})
+				writers = append(writers, test.language)
+				play(t, i, d, writers)
+			})
+		}
+		slices.Reverse(tests)
 	}
 }
 
