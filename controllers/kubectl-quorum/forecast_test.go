@@ -175,11 +175,14 @@ func TestExplainFileAndRestart(t *testing.T) {
 			t.Errorf("%v have restarted, want both members", got)
 		}
 	})
+
+	t.Run("a dry run removes only the deployer's fields", f.testDryApply)
+	t.Run("a restart is due at once beside a new Pod", f.testRestartBesideANewPod)
 }
 
-func TestRestartIsDueAtOnceBesideANewPod(t *testing.T) {
-	c := &cluster{Client: quorumtest.Start(t).Client, out: io.Discard}
-	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders"}}
+func (f forecasts) testRestartBesideANewPod(t *testing.T) {
+	c := &cluster{Client: f.Client, out: io.Discard}
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "young"}}
 	if err := c.Create(t.Context(), mq); err != nil {
 		t.Fatal(err)
 	}
@@ -193,8 +196,8 @@ func TestRestartIsDueAtOnceBesideANewPod(t *testing.T) {
 	}
 }
 
-func TestDryApplyRemovesOnlyTheDeployersFields(t *testing.T) {
-	c := &cluster{Client: quorumtest.Start(t).Client}
+func (f forecasts) testDryApply(t *testing.T) {
+	c := &cluster{Client: f.Client}
 	const before, after = "paused: true, config: {log.format: json}", "paused: true"
 	for _, tool := range []string{"server-side", "kubectl", "helm"} {
 		object, next := parsed(t, before), parsed(t, after)
