@@ -5,15 +5,21 @@ SHELL := /bin/bash -o pipefail
 .DEFAULT_GOAL := help
 
 # Builds are reproducible: the binaries depend only on their sources, and not on Git, which refuses another user's clone.
-# Tests use the same flags, so that the image, the tests and the demo share one build cache.
 export CGO_ENABLED ?= 0
-export GOFLAGS := $(GOFLAGS) -trimpath -buildvcs=false
+OPTIMIZED := $(GOFLAGS) -trimpath -buildvcs=false
+# All other targets share the flags of hack/tools/goflags, so that they compile each library once.
+export GOFLAGS := $(shell hack/tools/goflags)
+build image push release e2e-install bench: export GOFLAGS := $(OPTIMIZED)
+programs-%: export GOFLAGS := $(OPTIMIZED)
+bench-%: export GOFLAGS := $(OPTIMIZED)
+# A new value for each run: see need.Uncached.
+export KRAFT_TEST_RUN := $(shell echo $$$$.$$RANDOM)
 VERSION := $(shell hack/release/version)
 ARCH ?= $(shell go env GOARCH)
 GO_BUILD = GOOS=linux GOARCH=$* hack/release/patched-go go build -ldflags="-s -w"
 IMAGE ?= $(or $(IMG),localhost/kraft-operator:$(VERSION))
 
-LINT := go tool -modfile=hack/tools/lint.mod golangci-lint
+LINT = "$$(hack/tools/built golangci-lint)"
 
 ##@ General
 
@@ -83,11 +89,12 @@ docs: ## Build the manual as a site into dist/site, and check its links; SERVE=1
 	PYTHONDONTWRITEBYTECODE=1 NO_MKDOCS_2_WARNING=1 "$$(hack/tools/program mkdocs)" $(if $(SERVE),serve,build) --config-file hack/docs/mkdocs.yml
 
 .PHONY: generate
-generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference; tidy the modules that import this one
+generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference; update the modules that import this one
 	for mod in $$(git grep -l '^replace github.com/kraft-operator/kraft-operator ' -- '*/go.mod'); do go mod tidy -C "$$(dirname $$mod)" || exit; done
-	go generate ./...
+	hack/tools/align hack/flux docs/examples/controller
+	GOGC=400 go generate ./...
 	@$(MAKE) --no-print-directory figures
-	gen=$$(go tool -n controller-gen) && cd docs/examples/controller && $$gen object crd rbac:roleName=manager paths=./... output:crd:dir=config/crd/bases
+	gen=$$(hack/tools/built controller-gen) && cd docs/examples/controller && $$gen object crd rbac:roleName=manager paths=./... output:crd:dir=config/crd/bases
 
 .PHONY: figures
 figures: ## Write the tables and plots of docs/benchmarks.md and the README from hack/bench/results
@@ -134,21 +141,31 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 ##@ Test
 
 .PHONY: test
-test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version
+test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version, and PART=operator or member a half
 ifeq ($(shell uname -s),Linux)
-	@hack/tools/skipped $(MAKE) --no-print-directory test-unit test-envtest test-realtime
-	@echo "test: passed. Tests that need root, Java or a browser are not part of it: see docs/testing.md."
+	@echo "test: tests that need root, Java or a browser are not part of this run: see docs/testing.md."
+	@hack/tools/progress $(MAKE) --no-print-directory test-unit test-envtest test-realtime $(OTHER_PART)
 else
 	@echo "test: SKIPPED the tests of the server, the client, the commands and the running operator: they need Linux."
 	@echo "test: running those of consensus, storage, the protocol and the operator's planner."
-	$(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m $(PORTABLE_PACKAGES)
+	@hack/tools/progress $(MAKE) --no-print-directory test-unit WITH_ENVTEST= UNIT_PACKAGES='$(PORTABLE_PACKAGES)' UNIT_SKIP=
+endif
+
+# The member's half is quorum/ and the real-time tests. It needs no Kubernetes.
+ifeq ($(PART),member)
+OTHER_PART = --assume-old=test-envtest WITH_ENVTEST=
+OF_PART = | grep -E '^./quorum(/|$$)'
+else ifeq ($(PART),operator)
+OTHER_PART = --assume-old=test-realtime
+OF_PART = | grep -Ev '^./quorum(/|$$)'
+else ifneq ($(PART),)
+$(error PART is $(PART), but must be operator or member)
 endif
 
 # The tests of these packages open no socket and start no program. Others need /proc, or loopback addresses besides 127.0.0.1.
 PORTABLE_PACKAGES = $(addprefix ./quorum/,sim storage raft/... replica record group state identity wire config) \
 	$(addprefix ./controllers/,plan resources)
 
-QUICK_BUILD = GOFLAGS="$$(hack/tools/goflags)"
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # Put this before a command that selects tests with -run.
 SELECTED = hack/tools/selected
@@ -157,51 +174,65 @@ TEST_TAGS = synctests
 CORES = $$(getconf _NPROCESSORS_ONLN)
 
 # Tests allocate much and keep little, so they collect garbage less often. So do the linker and the programs that tests start.
-# go test runs two more packages at once than there are cores, because several mostly wait. make lint runs vet.
-GO_TEST = GOGC=400 go test -vet=off -p=$$(($(CORES) + 2)) -shuffle=on
+# go test runs two more packages at once than there are cores, because several mostly wait.
+# Shuffling turns off Go's result cache, so only CI does it.
+TEST_FLAGS = -p=$$(($(CORES) + 2)) $(if $(CI),-count=1 -shuffle=on)
+GO_TEST = GOGC=400 go test $(TEST_FLAGS)
+# gotestsum is go test with a summary, and with a report for hack/tools/progress.
+GOTESTSUM = go run -modfile=hack/tools/test.mod gotest.tools/gotestsum --format=standard-quiet --hide-summary=skipped \
+	$(if $(KRAFT_TEST_REPORTS),--jsonfile-timing-events='$(KRAFT_TEST_REPORTS)/$@.json') --
 # go test starts packages in the order of its arguments. A slow package that started last would run alone.
 SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
 	./quorum/sim ./quorum/storage
 
 # Each of these tests of the server needs several seconds of CPU time, so test-core runs it instead of test-unit.
 LONG_TESTS = Delivery|AFleetCostsNoElection|QuorumGrowsFromOneVoterUnderWrites|RollingUpdateWhileObserversAndTablesCatchUp
-# The same for the planner. The pattern also matches the simulation's search for planted bugs, which sim-bugs runs.
+# The same for the planner, and test-plan. The pattern also matches the simulation's search for planted bugs, which sim-bugs runs.
 LONG_PLAN_TESTS = PlantedBugs.*AreFound|KilledAnywhereInARecovery|TheForecastOfTheLargestUpdateIsComplete
+
+UNIT_SKIP = -skip '^Test($(LONG_TESTS)|$(LONG_PLAN_TESTS))$$'
+UNIT_PACKAGES = $$({ printf '%s\n' $(SLOW_PACKAGES) && go list -e -tags=$(TEST_TAGS) ./...; } | \
+	sed "s|^$$(go list -m)|.|" | grep -vx ./controllers/envtest $(OF_PART))
 
 .PHONY: test-unit
 test-unit: ## Run all tests but the operator's envtest suite, the long tests and the real-time tests
-	$(WITH_ENVTEST) $(QUICK_BUILD) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^Test(Controllers|$(LONG_TESTS)|$(LONG_PLAN_TESTS))$$' $(SLOW_PACKAGES) ./...
+	@$(WITH_ENVTEST) GOGC=400 $(GOTESTSUM) $(TEST_FLAGS) -tags=$(TEST_TAGS) -timeout=15m $(UNIT_SKIP) $(UNIT_PACKAGES)
 
 .PHONY: test-long
-test-long: ## Run the operator's long specs, test-core and test-tools
-	@$(MAKE) --no-print-directory test-envtest test-core test-tools LABELS=long
+test-long: ## Run the operator's long specs, test-plan and test-core
+	@$(MAKE) --no-print-directory test-envtest test-plan test-core LABELS=long
+
+.PHONY: test-plan
+test-plan: ## Run the long tests of the operator's planner
+	$(SELECTED) $(GO_TEST) -timeout=1h ./controllers/plan -run '^Test($(LONG_PLAN_TESTS))$$'
 
 .PHONY: test-tools
 test-tools: ## Test the push of an image and the download of an API server; this first compiles crane and setup-envtest
-	$(GO_TEST) -tags=tools -timeout=20m ./hack/image ./hack/localkube
+	$(GO_TEST) -count=1 -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the long tests of the server and the planner, those of storage, elections and readers with more seeds, and the core's expensive assertions
+test-core: ## Run the long tests of the server, those of storage, elections and readers with more seeds, and the core's expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
-	$(SELECTED) $(GO_TEST) -timeout=1h ./controllers/plan -run '^Test($(LONG_PLAN_TESTS))$$'
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
-# go tool ignores the build flags in GOFLAGS, so it would compile the standard library a second time.
 GINKGO = go run github.com/onsi/ginkgo/v2/ginkgo
 PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
-	$(WITH_ENVTEST) $(QUICK_BUILD) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
+	$(if $(FOCUS)$(filter !long,$(LABELS)),,@hack/tools/released manager)
+	$(WITH_ENVTEST) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m \
+		--label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') \
+		$(if $(KRAFT_TEST_REPORTS),--output-dir='$(KRAFT_TEST_REPORTS)' --junit-report=$@.xml) ./controllers/envtest
 
 REALTIME_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=dist --exclude-dir='.?*' '^func TestRealTime' .)))
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time
-	$(QUICK_BUILD) $(SELECTED) go test -vet=off -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' \
+	$(SELECTED) $(GOTESTSUM) -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' \
 		$(or $(REALTIME_PACKAGES),$(error no package has a TestRealTime function))
 
 # The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
@@ -277,7 +308,7 @@ bench-release: bench-programs ## Measure the figures of docs/benchmarks.md into 
 bench-readers: ## Run only the scenarios of bench-release with many readers, into dist/bench-readers.txt (root)
 	@$(MAKE) --no-print-directory bench-release ONLY='(fanout|shared|start|restart)=.*' RESULTS=dist/$@.txt
 
-ON_PODS = $(SELECTED) go test -tags=e2e -vet=off -count=1 -timeout=0 -v ./hack/pods
+ON_PODS = $(SELECTED) go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods
 .PHONY: bench-files
 bench-files: ## Time a write until a sidecar's file changes, beside a mounted ConfigMap, on real Pods (root)
 	$(ON_PODS) -run '^TestFiles$$' -files
@@ -331,6 +362,7 @@ e2e-rot: ## Flip 200 bits in the files of real processes under load; each member
 
 .PHONY: e2e-quick
 e2e-quick: ## Run a three-minute subset of e2e, with processes only
+	@hack/tools/released quorum
 	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s -shared-machine -skip='LimitedLink|TestPage'
 
 FOR ?= 1h
@@ -344,7 +376,7 @@ browser: ## Test the members' status page in headless Chromium; PICTURE=/path/na
 
 .PHONY: flux
 flux: ## Apply and wait for quorums with Flux's own library
-	$(WITH_ENVTEST) go test -C hack/flux -count=1 .
+	$(WITH_ENVTEST) GOGC=400 go test -C hack/flux -count=1 .
 
 .PHONY: outside
 outside: ## Run the suites of docs/examples/controller outside this tree, also vendored and without a network
@@ -356,6 +388,7 @@ ecosystem: ## Run the manual's manifests with real Argo CD, Flux, kube-router, m
 
 .PHONY: interop
 interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
+	@hack/tools/released quorum
 	@hack/interop/run
 
 CHURN ?= 20
@@ -376,12 +409,14 @@ envtest-assets: ## Print the directory for KUBEBUILDER_ASSETS, and install etcd,
 
 .PHONY: lint
 lint: ## Run the linters and the import rules
-	$(LINT) run
-	lint=$$(go tool -n -modfile=hack/tools/lint.mod golangci-lint) && cd hack/bench && $$lint run
+	lint=$(LINT) && for module in . hack/bench hack/browser hack/flux; do (cd $$module && GOGC=200 "$$lint" run) || exit; done
+
+.PHONY: test-bench
+test-bench: ## Test the benchmarks' module, without its code for etcd and NATS
+	GOGC=400 go test -C hack/bench -shuffle=on . ./figures
 
 .PHONY: vet-bench
-vet-bench: ## Test the benchmarks' module, and compile its code for etcd and NATS, which lint leaves out because it takes minutes
-	go test -C hack/bench -vet=off -shuffle=on . ./figures
+vet-bench: ## Compile the benchmarks' code for etcd and NATS, which lint leaves out because it takes minutes
 	go vet -C hack/bench -tags=etcd,nats ./...
 
 .PHONY: verify

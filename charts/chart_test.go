@@ -281,6 +281,7 @@ func helm(t *testing.T, args ...string) (string, error) {
 // in CI, where it fails.
 func program(t *testing.T, name string) string {
 	t.Helper()
+	need.Uncached()
 	var why bytes.Buffer
 	find := exec.CommandContext(t.Context(), "../hack/tools/program", name)
 	find.Stderr = &why

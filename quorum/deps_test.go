@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 var update = flag.Bool("update", false, "rewrite deps.txt")
@@ -58,6 +60,7 @@ func TestKafkaMessagesStayAtTheBorder(t *testing.T) {
 
 func list(t *testing.T, args ...string) string {
 	t.Helper()
+	need.Uncached()
 	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list", "-buildvcs=false"}, args...)...).Output()
 	if err != nil {
 		t.Fatal(err)

@@ -12,12 +12,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-        - {phases: kubernetes verify lint vet-bench, root: false}
-        - {phases: test flux outside demo-embedded, root: false}
-        - {phases: test-long test-core, root: false}
-        - {phases: race sim sim-bugs, root: false}
-        - {phases: interop browser, root: false}
-        - {phases: e2e demo, root: true} # they mount file systems, and run kubelets
+        - {phases: operator, root: true} # the demo runs kubelets
+        - {phases: member, root: true} # e2e mounts file systems
     name: ${{ matrix.phases }}
     uses: ./.github/workflows/phases.yaml
     with:

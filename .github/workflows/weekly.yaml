@@ -15,6 +15,7 @@ jobs:
         - {phases: sim-nightly fuzz, root: false}
         - {phases: histories tenants, root: false}
         - {phases: newcomer, root: false}
+        - {phases: tools, root: false}
         - {phases: vulncheck, root: false}
         - {phases: interop-versions, root: false}
         - {phases: e2e-rot interop-silence, root: true}

@@ -9,7 +9,7 @@
 // +groupName=kraft-operator.io
 package v1alpha1
 
-//go:generate go tool controller-gen object paths=.
-//go:generate go tool controller-gen crd:maxDescLen=2000 paths=. output:crd:dir=../../config/crd/bases
-//go:generate go tool controller-gen rbac:roleName=manager paths=../../controllers output:rbac:dir=../../config/rbac
+//go:generate go run sigs.k8s.io/controller-tools/cmd/controller-gen object paths=.
+//go:generate go run sigs.k8s.io/controller-tools/cmd/controller-gen crd:maxDescLen=2000 paths=. output:crd:dir=../../config/crd/bases
+//go:generate go run sigs.k8s.io/controller-tools/cmd/controller-gen rbac:roleName=manager paths=../../controllers output:rbac:dir=../../config/rbac
 //go:generate go run ../../hack/reference ../../docs/reference.md ../../config/crd/bases/kraft-operator.io_metadataquorums.yaml ../../config/crd/bases/kraft-operator.io_quorumrecoveries.yaml

@@ -26,13 +26,14 @@ import (
 
 // The commits of earlier releases.
 const (
-	release010 = "47ad2c2"
-	release020 = "406963f"
-	release080 = "c830a18d"
-	release090 = "deffcaee"
+	release010  = "47ad2c2"
+	release020  = "406963f"
+	release080  = "c830a18d"
+	release090  = "deffcaee"
+	release0100 = "f1781825"
 )
 
-// withBuild leaves a busy machine time to compile a release with its own Kubernetes libraries.
+// withBuild leaves a busy machine time to compile a release. The Makefile does that first, except with FOCUS.
 const withBuild = SpecTimeout(20 * time.Minute)
 
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
@@ -95,12 +96,11 @@ func released(ctx context.Context) *v1alpha1.MetadataQuorum {
 	return refreshed(ctx, mq)
 }
 
-// startReleasedOperator builds the operator of a commit out of the
-// repository's history, and runs it until the spec ends or it is stopped.
+// startReleasedOperator runs the operator of an earlier commit until the spec ends or it is stopped.
 func startReleasedOperator(ctx context.Context, ns, commit string) (stop func()) {
 	GinkgoHelper()
 	dir := GinkgoT().TempDir()
-	program, kubeConfig := need.Release(ctx, GinkgoT(), commit, ".", dir), filepath.Join(dir, "kubeconfig")
+	program, kubeConfig := need.Release(ctx, GinkgoT(), commit, "manager"), filepath.Join(dir, "kubeconfig")
 	Expect(os.WriteFile(kubeConfig, adminKubeConfig, 0o600)).To(Succeed())
 	manager := exec.Command(program, "--kubeconfig", kubeConfig, "--watch-namespaces", ns, "--quorum-image", imageA,
 		"--metrics-bind-address", "0", "--health-probe-bind-address", "0")
@@ -226,5 +226,6 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		Entry("from 0.2.0", release020, withBuild, slow),
 		Entry("from 0.8.0", release080, withBuild, slow),
 		Entry("from 0.9.0", release090, withBuild, slow),
+		Entry("from 0.10.0", release0100, withBuild, slow),
 	)
 })

@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // sourced runs a script after the file env, on a machine that has only the given programs. Each is a line of shell.
 func sourced(t *testing.T, programs map[string]string, script string, variables ...string) (string, error) {
 	t.Helper()
+	need.Uncached()
 	bin := t.TempDir()
 	for name, line := range programs {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+line+"\n"), 0o755); err != nil {

@@ -32,7 +32,7 @@ func TestPushedImageIsOneForAllArchitectures(t *testing.T) {
 	if err := free.Close(); err != nil {
 		t.Fatal(err)
 	}
-	crane, err := exec.CommandContext(t.Context(), "go", "tool", "-n", "-modfile=../tools/registry.mod", "crane").Output()
+	crane, err := exec.CommandContext(t.Context(), "../tools/built", "crane").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func (v secureVoter) as(user string, args ...string) []string {
 // released builds the quorum binary of a commit. The test is skipped in a clone without that commit.
 func released(t *testing.T, commit string) program {
 	t.Helper()
-	return program{need.Release(t.Context(), t, commit, "./quorum", t.TempDir())}
+	return program{need.Release(t.Context(), t, commit, "quorum")}
 }
 
 // With each codec, a producer's batches with a foreign key and without a key are rejected whole, and its next batch is stored.

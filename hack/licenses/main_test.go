@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // collect runs the command on a program that links example.com/lib/copied, and example.com/win only on Windows.
@@ -45,6 +47,7 @@ func collect(t *testing.T, platforms string, more map[string]string) (string, er
 }
 
 func TestEveryTextOfLinkedCodeIsIncludedOnce(t *testing.T) {
+	need.Uncached()
 	got, err := collect(t, "linux/amd64,windows/amd64", map[string]string{
 		"lib/LICENSE.md": "common terms", "lib/NOTICE": "a notice", "lib/copied/COPYING": "terms of copied code", "win/LICENCE": "common terms\n",
 	})
@@ -62,6 +65,7 @@ func TestEveryTextOfLinkedCodeIsIncludedOnce(t *testing.T) {
 }
 
 func TestAModuleWithoutALicenseFailsTheBuild(t *testing.T) {
+	need.Uncached()
 	for name, files := range map[string]map[string]string{
 		"no file":       nil,
 		"only a notice": {"lib/NOTICE": "a notice"},

@@ -60,13 +60,13 @@ func (m *machine) releases() *releases {
 	}))
 	m.t.Cleanup(server.Close)
 
-	build := exec.CommandContext(m.t.Context(), "go", "tool", "-C", "../..", "-modfile=hack/tools/envtest.mod", "-n", "setup-envtest")
+	build := exec.CommandContext(m.t.Context(), "../tools/built", "setup-envtest")
 	tool, err := build.Output()
 	if err != nil {
 		m.t.Fatalf("build setup-envtest: %v", err)
 	}
-	m.program(m.path, "go", fmt.Sprintf(`[[ $* == tool*setup-envtest* ]] || { echo 'it compiles Kubernetes' >&2; exit 1; }
-while [ "$1" != setup-envtest ]; do shift; done
+	m.program(m.path, "go", fmt.Sprintf(`[[ $* == run*setup-envtest* ]] || { echo 'it compiles Kubernetes' >&2; exit 1; }
+while [[ $1 != */setup-envtest ]]; do shift; done
 exec %q "${@:2}" --index %s/index.yaml`, strings.TrimSpace(string(tool)), server.URL))
 	return r
 }

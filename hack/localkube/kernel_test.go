@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 func TestKernelLoadsOrNamesWhatIsMissing(t *testing.T) {
+	need.Uncached()
 	const controllers = "cpuset cpu io memory pids"
 	for name, c := range map[string]struct {
 		modprobe    string // loading br_netfilter creates the file $HOME/loaded

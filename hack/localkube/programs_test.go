@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 var all = []string{"kube-apiserver", "etcd", "kubectl", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet"}
@@ -83,6 +85,7 @@ done`)
 
 // programs runs the script, and returns the directory that it found and its messages.
 func (m *machine) programs(args ...string) (folder, said string, err error) {
+	need.Uncached()
 	cmd := exec.CommandContext(m.t.Context(), "./programs", args...)
 	cmd.Env = append([]string{"PATH=" + m.path, "HOME=" + m.folder, "LOCALKUBE_CACHE=" + filepath.Join(m.folder, "cache")}, m.setting...)
 	var stderr strings.Builder

@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 func TestAWaitEndsAndSaysWhy(t *testing.T) {
+	need.Uncached()
 	for name, c := range map[string]struct {
 		script, timeout string
 		want            []string // nil if the wait succeeds

@@ -435,6 +435,7 @@ func dashboardQueries(t *testing.T) map[string][]string {
 
 func prometheusProgram(t *testing.T) string {
 	t.Helper()
+	need.Uncached()
 	var why bytes.Buffer
 	find := exec.CommandContext(t.Context(), "../tools/program", "prometheus")
 	find.Stderr = &why

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 const (
@@ -18,6 +20,7 @@ const (
 // goList returns the lines that go list prints, sorted and without duplicates.
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
+	need.Uncached()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-buildvcs=false"}, args...)...)
 	cmd.Dir = root
 	var stderr strings.Builder

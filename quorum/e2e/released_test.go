@@ -22,7 +22,7 @@ var released = flag.String("released", "47ad2c2", "commit of the first release, 
 // each member in turn goes back to 0.1.0, takes snapshots without group records, and is upgraded
 // again. No member exits, and the group skips nothing and rereads nothing that it has committed.
 func TestRollFromTheFirstRelease(t *testing.T) {
-	old := need.Release(t.Context(), t, *released, "./quorum", t.TempDir())
+	old := need.Release(t.Context(), t, *released, "quorum")
 	q := startOn(t, 3, func(p *process) { p.program = old }, "metadata.log.max.record.bytes.between.snapshots=30000")
 	q.settled()
 	l := begin(t, q.bootstrap(), 2)
@@ -65,7 +65,7 @@ func TestRollFromTheFirstRelease(t *testing.T) {
 // ignores the variable and runs without TLS. Where TLS is required the operator adds a flag, which
 // makes 0.1.0 refuse to start.
 func TestTheFirstReleaseIsToldOfAnAccessFile(t *testing.T) {
-	old, dir := need.Release(t.Context(), t, *released, "./quorum", t.TempDir()), t.TempDir()
+	old, dir := need.Release(t.Context(), t, *released, "quorum"), t.TempDir()
 	file := filepath.Join(dir, "member-0", "access.properties")
 	q := startOn(t, 1, func(p *process) {
 		command(t, "certificate", dir, "--cluster-id", "E2E-TESTiEaAAAAAAAAAAA", "--node-id", "0", "--host", p.address)
@@ -97,7 +97,7 @@ func TestTheFirstReleaseIsToldOfAnAccessFile(t *testing.T) {
 // Members turn away a client that names another cluster ID in ApiVersions 5, and a restore changes
 // that ID. Release 0.9.0 is the last one from before this check.
 func TestReleasedClientFollowsARestore(t *testing.T) {
-	old := need.Release(t.Context(), t, "deffcaee", "./quorum", t.TempDir())
+	old := need.Release(t.Context(), t, "deffcaee", "quorum")
 	q := start(t, 1)
 	p, _ := q.settled()
 	server := "--bootstrap-server=" + p.client()

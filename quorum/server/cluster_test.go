@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -324,7 +325,7 @@ func (w *logLines) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lines = append(w.lines, string(p))
-	if testing.Verbose() {
+	if flag.Lookup("test.v").Value.String() == "true" { // testing.Verbose is also true with -json
 		fmt.Fprintf(os.Stdout, "[%d] %s", w.id, p)
 	}
 	return len(p), nil

@@ -86,6 +86,7 @@ func Start(t testing.TB) Server {
 }
 
 func program(t testing.TB) string {
+	need.Uncached()
 	module, err := exec.CommandContext(t.Context(), "go", "env", "GOMOD").Output()
 	check(t, err)
 	root := filepath.Dir(string(module))
