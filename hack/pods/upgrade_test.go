@@ -34,6 +34,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.7.0", commit: "2389ef3"},
 	{version: "0.8.0", commit: "c830a18d"},
 	{version: "0.9.0", commit: "deffcaee"},
+	{version: "0.10.0", commit: "f1781825"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.
