@@ -8,6 +8,7 @@ spec:
   groups:
   - name: kraft-quorums # from the operator's metrics
     rules:
+    # Unknown means that the operator cannot reach the voters. If a member is ready, there is a leader, and KraftQuorumNotReady warns.
     # The second half uses the members' metrics, because the operator may be down too. A follower's recent Fetch shows that there is a
     # leader, even if that cannot be scraped. The leader's own contact is always 0, so it counts only if it is ready, which needs a commit.
     - alert: KraftQuorumUnavailable
@@ -15,6 +16,9 @@ spec:
         kraft_operator_quorum_condition{type="QuorumAvailable"} == 0
           unless on (namespace, name)
             kraft_operator_quorum_condition_reason{type="QuorumAvailable", reason=~"Hibernated|LeaderUnreachable|InvalidSpec"}
+          unless on (namespace, name) (
+            kraft_operator_quorum_condition_reason{type="QuorumAvailable", status="Unknown"}
+              and on (namespace, name) label_replace(quorum_ready{pod!~".*-backup"} == 1, "name", "$1", "quorum", "(.*)"))
         or on (namespace, name)
         label_replace(
           max by (namespace, quorum) (quorum_ready{pod!~".*-backup"}) == 0
