@@ -94,7 +94,7 @@ func TestTheLargestValidSpecStaysWithinTheLimits(t *testing.T) {
 		f.Passwords[u.Name] = Password{Text: strings.Repeat("p", 512)}
 	}
 	for id := range int32(137) {
-		f.Members = append(f.Members, Member{NodeID: id, Hosts: []string{strings.Repeat("h.", 32*126) + "h"}})
+		f.Members = append(f.Members, Member{NodeID: id, Hosts: []string{"q", strings.Repeat("h.", 32*126) + "h"}})
 	}
 	for _, write := range must(Next(f, nil)).Writes {
 		f.Secrets[write.Name] = Secret{Data: write.Data}

@@ -69,8 +69,9 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 		}
 		given = given && r.Users[u.Name].Delivered
 	}
-	if reason, message := r.serverCertificateProblem(f); reason != "" {
-		return reason, message
+	serverReason, serverMessage := r.serverCertificateProblem(f)
+	if serverReason != "" && serverReason != v1alpha1.ReasonMoving { // a wait must not hide the stalls below
+		return serverReason, serverMessage
 	}
 	before030 := f.members(func(m Member) bool { return m.Before030 })
 	before040 := f.members(func(m Member) bool { return m.Before040 })
@@ -92,6 +93,8 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	case len(expired) > 0:
 		return v1alpha1.ReasonCertificateExpired,
 			fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", f.named(expired))
+	case serverReason != "" && len(s.late) == 0:
+		return serverReason, serverMessage
 	case len(f.unmounted()) > 0:
 		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be restarted once to mount a Secret", f.named(f.unmounted()))
 	case r.Step != f.goal():

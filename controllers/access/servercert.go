@@ -67,12 +67,15 @@ func parseServerCertificate(data map[string][]byte) (*serverCertificate, *x509.C
 	return s, pair.Leaf, nil
 }
 
-// updateServerCertificate copies the user's certificate into the record, if it is valid.
+// updateServerCertificate copies the user's certificate into the record, unless clients would reject it.
+// That holds for the first one too, because it takes the place of the certificates from the quorum's CA.
 func (r *Record) updateServerCertificate(f Facts) {
 	if f.Spec.ServerCertificateSecretName == nil {
 		r.Server = nil
-	} else if s, _, err := parseServerCertificate(f.ServerSecret); err == nil {
-		r.Server = s
+	} else if s, leaf, err := parseServerCertificate(f.ServerSecret); err == nil {
+		if reason, _ := leafProblem(f, leaf); reason == "" {
+			r.Server = s
+		}
 	}
 	switch {
 	case f.Spec.ServerCertificateSecretName == nil, r.Server != nil:
@@ -86,6 +89,9 @@ func (r *Record) updateServerCertificate(f Facts) {
 // together with the quorum, and its Secret appears a little later.
 const issueTimeout = 5 * time.Minute
 
+// issuerSkewMax is how far in the future a certificate's validity may start without being an error.
+const issuerSkewMax = 5 * time.Minute
+
 // serverCertificateProblem returns the reason why clients cannot use the user's certificate, if any.
 func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 	name := f.Spec.ServerCertificateSecretName
@@ -98,16 +104,34 @@ func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 		return v1alpha1.ReasonMoving, fmt.Sprintf("waiting for Secret %s of serverCertificateSecretName to be created", *name)
 	case err != nil:
 		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s of serverCertificateSecretName cannot be used: %v", *name, err)
-	case f.Now.After(leaf.NotAfter):
-		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate in Secret %s expired at %s: renew it", *name,
-			leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
+	return leafProblem(f, leaf)
+}
+
+// leafProblem returns the reason why every client would reject the user's certificate now, if any.
+// The reason is Moving if the certificate may soon be usable as it is.
+func leafProblem(f Facts, leaf *x509.Certificate) (reason, message string) {
+	subject := "the certificate in Secret " + *f.Spec.ServerCertificateSecretName
+	start := leaf.NotBefore.UTC().Format(time.RFC3339)
+	hostsKnown := len(f.Members) > 0 && !f.ExternalPending
 	covered := slices.ContainsFunc(f.Members, func(m Member) bool {
 		return slices.ContainsFunc(m.Hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil })
 	})
-	if !covered && len(f.Members) > 0 && !f.ExternalPending {
-		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("the certificate in Secret %s covers none of the quorum's host names: "+
-			"add them to the certificate, or add the name that clients use to security.dnsNames", *name)
+
+	switch {
+	case f.Now.After(leaf.NotAfter):
+		return v1alpha1.ReasonCertificateExpired,
+			fmt.Sprintf("%s expired at %s: renew it", subject, leaf.NotAfter.UTC().Format(time.RFC3339))
+	case !covered && hostsKnown:
+		return v1alpha1.ReasonInvalidSecret, subject + " covers none of the quorum's host names: " +
+			"add them to the certificate, or add the name that clients use to security.dnsNames"
+	case leaf.NotBefore.Sub(f.Now) > issuerSkewMax:
+		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("%s is not valid before %s, so members get it only then: "+
+			"replace it, or check the clocks of its issuer and the operator", subject, start)
+	case f.Now.Before(leaf.NotBefore):
+		return v1alpha1.ReasonMoving, fmt.Sprintf("waiting for %s to become valid at %s", subject, start)
+	case !covered:
+		return v1alpha1.ReasonMoving, subject + " covers none of the quorum's host names so far; waiting for its other addresses"
 	}
 	return "", ""
 }

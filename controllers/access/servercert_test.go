@@ -66,6 +66,90 @@ func TestServerCertificateIsRenewedAndSurvivesItsSecret(t *testing.T) {
 	w.expectServed(nil)
 }
 
+// validFrom returns a Secret whose certificate for q becomes valid at start.
+func validFrom(start time.Time) map[string][]byte {
+	leaf := must(identity.ReadCertificates(tlsSecret("q", start)[corev1.TLSCertKey]))[0]
+	backdate := start.Sub(leaf.NotBefore)
+	return tlsSecret("q", start.Add(backdate))
+}
+
+// servingOwnCertificate returns a quorum whose members have loaded the user's certificate.
+func servingOwnCertificate(t *testing.T) *world {
+	w := secured(t)
+	w.Spec.ServerCertificateSecretName = new("company")
+	w.ServerSecret = tlsSecret("q", w.Now)
+	w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+	return w
+}
+
+func TestABadCertificateReplacesNoWorkingOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		mistake, remedy func(*world)
+		reason          string
+	}{
+		"expired": {
+			mistake: func(w *world) { w.ServerSecret = tlsSecret("q", w.Now.Add(-400*day)) },
+			reason:  v1alpha1.ReasonCertificateExpired,
+			remedy:  func(w *world) { w.ServerSecret = tlsSecret("q", w.Now) },
+		},
+		"not valid yet": {
+			mistake: func(w *world) { w.ServerSecret = validFrom(w.Now.Add(time.Hour)) },
+			reason:  v1alpha1.ReasonInvalidSecret,
+			remedy:  func(w *world) { w.Now = w.Now.Add(time.Hour) },
+		},
+		"other names": {
+			mistake: func(w *world) { w.ServerSecret = tlsSecret("alias", w.Now) },
+			reason:  v1alpha1.ReasonInvalidSecret,
+			remedy:  func(w *world) { w.Spec.DNSNames = []string{"alias"} }, // it is then incomplete
+		},
+		"other names while an external address is pending": {
+			mistake: func(w *world) {
+				w.ServerSecret = tlsSecret("alias", w.Now)
+				w.ExternalPending = true
+			},
+			reason: v1alpha1.ReasonMoving,
+			remedy: func(w *world) { w.Spec.DNSNames = []string{"alias"} },
+		},
+	} {
+		for issuer, start := range map[string]func(*testing.T) *world{"the quorum's": secured, "the user's": servingOwnCertificate} {
+			t.Run(name+", after "+issuer, func(t *testing.T) {
+				w := start(t)
+				working := w.ServerSecret
+
+				w.Spec.ServerCertificateSecretName = new("company")
+				c.mistake(w)
+				w.until(c.reason, time.Minute)
+				w.expectServed(working)
+
+				c.remedy(w)
+				w.run(3 * time.Minute)
+				w.expectServed(w.ServerSecret)
+			})
+		}
+	}
+}
+
+func TestACertificateThatStartsSoonIsAdoptedThenWithoutAStall(t *testing.T) {
+	w := servingOwnCertificate(t)
+	working := w.ServerSecret
+	start := w.Now.Add(5 * time.Minute)
+	w.ServerSecret = validFrom(start)
+
+	for w.Now.Before(start) {
+		w.tick()
+		if w.plan.Reason != v1alpha1.ReasonMoving || w.plan.Overdue {
+			t.Fatalf("%s before the start: got %s (%s), want a wait", start.Sub(w.Now), w.plan.Reason, w.plan.Message)
+		}
+		w.expectServed(working)
+	}
+
+	w.tick()
+	if !bytes.HasSuffix(w.Secrets[MemberSecret("q", 0)].Data[identity.ServerFile], w.ServerSecret[corev1.TLSCertKey]) {
+		t.Error("the first reconcile at the start has not adopted the certificate")
+	}
+	w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+}
+
 func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		change          func(*world)
@@ -74,6 +158,10 @@ func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
 		"another host": {func(w *world) { w.ServerSecret = tlsSecret("other", w.Now) }, v1alpha1.ReasonInvalidSecret, "covers none"},
 		"expired":      {func(w *world) { w.ServerSecret = tlsSecret("q", w.Now.Add(-400*day)) }, v1alpha1.ReasonCertificateExpired, "Secret company"},
 		"an old image": {func(w *world) { w.pods[1].before030 = true }, v1alpha1.ReasonImageTooOld, "serverCertificateSecretName"},
+		"an old image during the wait for a certificate": {change: func(w *world) {
+			w.pods[1].before030 = true
+			w.ServerSecret = validFrom(w.Now.Add(5 * time.Minute))
+		}, reason: v1alpha1.ReasonImageTooOld, message: "serverCertificateSecretName"},
 		"a group prefix on an old image": {func(w *world) {
 			w.pods[1].before030, w.Spec.ServerCertificateSecretName = true, nil
 			w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing.")}}
