@@ -183,7 +183,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.MarkLeaving:
 		return r.markLeaving(ctx, mq, a)
 	case plan.StopMembers:
-		return r.stopMembers(ctx, mq, a)
+		return r.stopMembers(ctx, s, a)
 	case plan.EvictPod:
 		if err := r.evict(ctx, mq, a); err != nil {
 			return err

@@ -119,7 +119,8 @@ func (r *MetadataQuorumReconciler) writeSeal(ctx context.Context, mq *v1alpha1.M
 }
 
 // stopMembers deletes the Pods directly. The PDB would not allow evicting a majority.
-func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.StopMembers) error {
+func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, s *scope, a plan.StopMembers) error {
+	mq := s.mq
 	errs := make([]error, len(a.Pods))
 	var requests sync.WaitGroup // so that a slow webhook delays the hibernation only once
 	for i, p := range a.Pods {
@@ -130,6 +131,8 @@ func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, mq *v1alpha1
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	r.event(mq, nil, corev1.EventTypeNormal, eventHibernating, actionScale, "spec.hibernated is set: stopping all members and keeping their PVCs")
+	if s.obs.CopiedFrom == "" { // a copy gets the event of its stall
+		r.event(mq, nil, corev1.EventTypeNormal, eventHibernating, actionScale, "spec.hibernated is set: stopping all members and keeping their PVCs")
+	}
 	return nil
 }

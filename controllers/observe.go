@@ -482,6 +482,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	slices.SortFunc(s.revisions, func(a, b appsv1.ControllerRevision) int {
 		return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Name, b.Name))
 	})
+	s.obs.CopiedFrom = s.copiedFrom()
 	var configs corev1.ConfigMapList
 	if err := r.List(ctx, &configs, s.labelled()...); err != nil {
 		return fmt.Errorf("list ConfigMaps: %w", err)

@@ -3,6 +3,7 @@ package controllers
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -28,6 +29,25 @@ func (s *scope) listRevisions(ctx context.Context) (*appsv1.ControllerRevisionLi
 		kube.Slim(rev)
 		return rev
 	}, s.labelled()...)
+}
+
+// copiedFrom returns the other namespace from which a backup tool has restored the quorum, or "".
+// Such a tool drops owner references. A quorum that owns a revision has been managed here, perhaps by
+// an earlier release, and must keep running whatever is restored beside it.
+func (s *scope) copiedFrom() string {
+	owned := func(rev appsv1.ControllerRevision) bool { return metav1.IsControlledBy(&rev, s.mq) }
+	if len(s.revisions) == 0 || slices.ContainsFunc(s.revisions, owned) {
+		return ""
+	}
+
+	newest := s.stored(s.revisions[len(s.revisions)-1].Name)
+	if newest == nil {
+		return ""
+	}
+	if namespace := newest.Namespace(); namespace != s.mq.Namespace {
+		return namespace
+	}
+	return ""
 }
 
 // nextNumber returns the number for a new revision.

@@ -47,7 +47,8 @@ func conflictOfIdentity(o Observation) string {
 			return fmt.Sprintf("PVC %s has a different initial voter set than %s. %s", c.Name, from, o.howToChoose(c))
 		case c.FormattedFor != "" && c.FormattedFor != c.UID && !c.Accepted:
 			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), "+
-				"so its data may be out of date. If it is the latest and no other copy is running: %s. If not, retire the PVC: %s",
+				"so its data may be out of date. If it is the latest, is in its original namespace, and no other copy is running: %s. "+
+				"If not, retire the PVC: %s",
 				c.Name, c.UID, c.FormattedFor,
 				shellquote.Command("kubectl annotate pvc -n %s -l %s=%s %s=true",
 					o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored),

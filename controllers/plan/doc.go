@@ -22,6 +22,7 @@
 //
 // Nothing is done for a resource that is being deleted, a paused one only gets storage.whenDeleted: Retain (retain.go)
 // and the opening of its PDBs, and a hibernated one has its own rules (hibernate.go).
+// A copy from another namespace is only stopped (copy.go).
 // Otherwise the first rule that applies decides, so the order is the policy:
 //
 //	identityConflict        PVCs, identity record and spec disagree: change nothing

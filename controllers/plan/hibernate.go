@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// StopMembers deletes all members' Pods for spec.hibernated. Their PVCs stay.
+// StopMembers deletes all members' Pods, for spec.hibernated or in a copy. Their PVCs stay.
 type StopMembers struct{ Pods []PodRef }
 
 // PodRef identifies a Pod.

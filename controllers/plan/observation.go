@@ -20,6 +20,8 @@ type Observation struct {
 	Identity *Identity // from ConfigMap <name>-identity; nil if this quorum has none
 	// Unreadable explains why the identity record cannot be parsed, typically after a manual edit.
 	Unreadable string
+	// CopiedFrom is the other namespace from which a backup tool has restored this quorum, or "".
+	CopiedFrom string
 	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts
 	Pods       []Pod   // member Pods, by node ID and name
 	// AdoptionClaims are the PVCs that `kubectl quorum adopt` has created and not yet given to a voter, by

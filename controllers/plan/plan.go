@@ -89,6 +89,8 @@ func Next(o Observation) Step {
 			"storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
 	case o.NamespaceDeleting:
 		return Step{Reason: v1alpha1.ReasonDeleting, Message: namespaceDeleting, ExplainsOutage: true, RequeueAfter: pollPaused}
+	case o.CopiedFrom != "":
+		return stopCopy(o)
 	case o.Want.Paused:
 		return paused(o)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -172,6 +173,17 @@ func ReadRevision(r *appsv1.ControllerRevision) (*Stored, error) {
 		return nil, fmt.Errorf("ControllerRevision %s: it holds no image or no properties", r.Name)
 	}
 	return s, nil
+}
+
+// peersNamespace captures the namespace in the bootstrap address, which all releases write alike.
+var peersNamespace = regexp.MustCompile(`(?m)^controller\.quorum\.bootstrap\.servers=[a-z0-9-]+\.([a-z0-9-]{1,63})\.svc:`)
+
+// Namespace returns the namespace in which the revision's members look for their peers, or "" if it names none.
+func (s *Stored) Namespace() string {
+	if match := peersNamespace.FindStringSubmatch(s.Properties); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // Config builds the immutable ConfigMap with the configuration file of a stored revision.
