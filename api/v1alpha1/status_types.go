@@ -3,8 +3,8 @@ package v1alpha1
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // MetadataQuorumStatus is the observed state of a quorum. Offsets and readers are refreshed with any
-// other change, or 30 seconds after the last update. The status can be deleted safely: the operator
-// only reads back counters and hints from it.
+// other change, or 30 seconds after the last update. Do not delete the status during a change: the
+// operator reads back from it which revision the members ran before.
 type MetadataQuorumStatus struct {
 	// ObservedGeneration is the generation of the spec that this status describes.
 	// +optional
