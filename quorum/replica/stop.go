@@ -8,7 +8,7 @@ import (
 
 // A graceful stop has two phases. A follower or an observer with readers first drains them: it
 // leaves the pool, and replicates and votes as usual while they move. Then the core shuts down,
-// for which a leader hands off. See ADR 47.
+// for which a leader hands off. See ADR 62.
 
 const (
 	// readerDrainTime is the usual length of a drain. In that time the leader takes the member out
