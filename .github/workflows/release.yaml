@@ -21,6 +21,8 @@ jobs:
       packages: write # the image and the chart
       id-token: write # keyless signing
       attestations: write # the provenance
+    outputs:
+      image: ${{ steps.push.outputs.name }}
     env:
       REPOSITORY: ${{ github.repository }}
       GH_TOKEN: ${{ github.token }}
@@ -65,3 +67,21 @@ jobs:
       run: |
         awk -v version="${GITHUB_REF_NAME#v}" '/^## / {on = ($2 == version); next} on' CHANGELOG.md >dist/notes.md
         gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/notes.md dist/release/*
+  # GitHub can create a package as private even in a public repository. This job's runner has never logged in,
+  # and the owner can rerun it without publishing again.
+  anonymous-pull:
+    needs: publish
+    if: ${{ !github.event.repository.private }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions: {}
+    env:
+      IMAGE: ${{ needs.publish.outputs.image }}
+    steps:
+    - name: Pull the image and the chart without credentials
+      run: |
+        version=${GITHUB_REF_NAME#v}
+        if ! docker pull "$IMAGE:$version" || ! helm pull "oci://${IMAGE%/*}/charts/kraft-operator" --version "$version"; then
+          echo "::error::Users cannot pull this release. Make the packages kraft-operator and charts/kraft-operator public, and rerun only this job."
+          exit 1
+        fi
