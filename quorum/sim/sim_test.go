@@ -92,6 +92,9 @@ func TestSeedsThatFailed(t *testing.T) {
 		}
 		plans = append(plans, drawAs(seed, generation))
 	}
+	if err := lines.Err(); err != nil {
+		t.Fatal(err)
+	}
 	runAll(t, func(i int) (plan, bool) {
 		if i < len(plans) {
 			return plans[i], true

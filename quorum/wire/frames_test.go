@@ -49,6 +49,9 @@ func recordedFrames(t testing.TB, name string) []recorded {
 		}
 		out = append(out, r)
 	}
+	if err := lines.Err(); err != nil {
+		t.Fatal(err)
+	}
 	return out
 }
 
