@@ -96,7 +96,7 @@ func changeLeavesNoSpare(o Observation, kept int) bool {
 	default:
 		return false
 	}
-	return kept <= size/2+1
+	return kept <= majorityOf(size)
 }
 
 // runningLeavers returns the running Pods of members that were removed from the voter set. The PDB

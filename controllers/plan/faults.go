@@ -200,7 +200,7 @@ func majorityLost(o Observation) Finding {
 				m.pod.Name, m.claim.Name)
 		}
 	}
-	need := len(vs)/2 + 1
+	need := majorityOf(len(vs))
 	if kept >= need {
 		return Finding{}
 	}
@@ -259,7 +259,7 @@ func NoMajority(o Observation) Finding {
 			able++
 		}
 	}
-	need := len(vs)/2 + 1
+	need := majorityOf(len(vs))
 	if able >= need {
 		return Finding{}
 	}

@@ -287,51 +287,27 @@ func gateQuorum(o Observation, m member) Finding {
 	if size <= 1 {
 		return Finding{}
 	}
-	need := size/2 + 1
+
+	need := majorityOf(size)
 	dispensable := m.pod != nil && o.outdated(m.pod) && o.longBehind(m)
 	if size >= 5 && !dispensable {
 		need++
 	}
-	good := 0
-	for _, id := range Contributing(o) {
-		if id != m.id {
-			good++
+
+	others := tallyWithout(o, m.id)
+	if others.caughtUp >= need {
+		if !o.confirms(m) { // its restart costs no confirmation, and may be its fix
+			need = majorityOf(size)
 		}
+		return others.gateConfirmed(need, "without voter "+o.podName(m.id))
 	}
-	if good >= need {
-		return gateConfirmedWithout(o, m, need)
-	}
-	stake := fmt.Sprintf("without voter %s, %d of %d voters would be caught up, %d needed", o.podName(m.id), good, size, need)
+
+	stake := fmt.Sprintf("without voter %s, %d of %d voters would be caught up, %d needed", o.podName(m.id), others.caughtUp, size, need)
 	if r := unhealthyVoter(o, m.id); r.Reason != "" { // report the cause first
 		r.Message = fmt.Sprintf("%s. Until then no other voter is restarted: %s", r.Message, stake)
 		return r
 	}
 	return Finding{Reason: v1alpha1.ReasonQuorumAtStake, Message: stake, NormalAtStart: true}
-}
-
-// gateConfirmedWithout requires that at least need contributing voters other than m confirm the leader.
-// The leader's report is not enough, because it lists a stalled voter as caught up for a fetch timeout.
-func gateConfirmedWithout(o Observation, m member, need int) Finding {
-	confirmed := 0
-	var unconfirmed []string
-	for _, other := range voterSet(o) {
-		switch {
-		case other.id == m.id || !o.contributes(other):
-		case o.confirms(other):
-			confirmed++
-		default:
-			unconfirmed = append(unconfirmed, o.podName(other.id))
-		}
-	}
-	if confirmed >= need {
-		return Finding{}
-	}
-
-	return Finding{
-		Reason: v1alpha1.ReasonQuorumAtStake, NormalAtStart: true,
-		Message: fmt.Sprintf("without voter %s, too few voters would confirm the leader: the operator has no confirmation from %s. "+
-			"If this lasts, check that the operator can reach every voter's Pod", o.podName(m.id), list(unconfirmed)),
-	}
 }
 
 // gateStableLeader stops a rollout during repeated elections. They point to a problem that more

@@ -81,7 +81,7 @@ func TestTheVotersThatRemainMustConfirmTheLeader(t *testing.T) {
 			o: quiet(upgrade(1000, 0, 2), unconfirmed(2)), reason: v1alpha1.ReasonQuorumAtStake,
 		},
 		"no other voter leaves": {
-			o: quiet(toOne, unconfirmed(0)), reason: v1alpha1.ReasonQuorumAtStake,
+			o: quiet(toOne, unconfirmed(0), full(2)), reason: v1alpha1.ReasonQuorumAtStake,
 		},
 		"the silent voter may leave": {
 			o: quiet(toOne, unconfirmed(2)), reason: v1alpha1.ReasonScalingVoters,

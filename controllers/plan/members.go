@@ -517,6 +517,3 @@ func Members(o Observation) []Member {
 	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return out
 }
-
-// majority returns the size of a majority of the voter set.
-func majority(o Observation) int { return len(voterSet(o))/2 + 1 }

@@ -128,7 +128,7 @@ func noQuorum(o Observation) (Step, bool) {
 			able++
 		}
 	}
-	need := len(vs)/2 + 1
+	need := majorityOf(len(vs))
 	if able < need {
 		tooFew := fmt.Sprintf("%d of %d voters run and can append, %d needed", able, len(vs), need)
 		if broken := firstBrokenVoter(o); broken.Cause() == Present {

@@ -361,7 +361,7 @@ func exchange(o Observation) (Step, bool) {
 			continue
 		}
 		r := gateVoterChange(o)
-		if good, size := len(Contributing(o)), len(o.View.Voters); r.Reason == "" && good < size {
+		if good, size := tallyWithout(o, noNodeID).caughtUp, len(o.View.Voters); r.Reason == "" && good < size {
 			r = Finding{
 				Reason: v1alpha1.ReasonReplacingVoter,
 				Message: fmt.Sprintf("PVC %s of voter %s is being deleted; the voter is replaced once all %d voters are caught up (%d are)",

@@ -32,8 +32,8 @@ func gateVoterChange(o Observation) Finding {
 	return gateStableLeader(o)
 }
 
-// gateAddVoter requires that the voters that are already caught up form a majority of the enlarged
-// set, without counting the new voter. Growing from one voter to two is exempt.
+// gateAddVoter requires that the voters that are caught up and confirm the leader form a majority
+// of the enlarged set, without counting the new voter. Growing from one voter to two is exempt.
 //
 // Growing to an even size raises the majority, so in that case the gate also stays closed while a
 // joiner is crash-looping.
@@ -47,13 +47,19 @@ func gateAddVoter(o Observation) Finding {
 			return r
 		}
 	}
-	if good := len(Contributing(o)); size > 2 && good < size/2+1 {
+	if size <= 2 {
+		return Finding{}
+	}
+
+	voters := tallyWithout(o, noNodeID)
+	if voters.caughtUp < majorityOf(size) {
 		return Finding{
 			Reason: v1alpha1.ReasonQuorumAtStake, NormalAtStart: true,
-			Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed before another one joins", good, size-1, size/2+1),
+			Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed before another one joins",
+				voters.caughtUp, size-1, majorityOf(size)),
 		}
 	}
-	return Finding{}
+	return voters.gateConfirmed(majorityOf(size), "with one more voter")
 }
 
 // gateRemoveVoter requires that the remaining voters can continue. If m contributes, the removal is
@@ -64,31 +70,25 @@ func gateRemoveVoter(o Observation, m member) Finding {
 		return r
 	}
 	size := len(o.View.Voters) - 1
-	need := size/2 + 1
+	need := majorityOf(size)
 	if o.contributes(m) {
 		need = size
 	}
-	good, staying := 0, 0
-	for _, other := range voterSet(o) {
-		if other.id != m.id && o.contributes(other) {
-			good++
-			if o.hasDisk(other) {
-				staying++
-			}
-		}
-	}
+
+	others := tallyWithout(o, m.id)
 	switch {
-	case good < need:
+	case others.caughtUp < need:
 		return Finding{
 			Reason: v1alpha1.ReasonQuorumAtStake, NormalAtStart: true,
-			Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %s leaves", good, size, need, o.podName(m.id)),
+			Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %s leaves",
+				others.caughtUp, size, need, o.podName(m.id)),
 		}
-	case o.hasDisk(m) && staying < size/2+1:
+	case o.hasDisk(m) && others.withDisk < majorityOf(size):
 		return Finding{
 			Reason: v1alpha1.ReasonQuorumAtStake,
 			Message: fmt.Sprintf("%d of the other %d voters are caught up on disks that are not being deleted, "+
-				"and %d are needed before voter %s leaves", staying, size, size/2+1, o.podName(m.id)),
+				"and %d are needed before voter %s leaves", others.withDisk, size, majorityOf(size), o.podName(m.id)),
 		}
 	}
-	return gateConfirmedWithout(o, m, size/2+1)
+	return others.gateConfirmed(majorityOf(size), "without voter "+o.podName(m.id))
 }

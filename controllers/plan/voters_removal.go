@@ -6,8 +6,8 @@ import "slices"
 
 // voterToRemove chooses the voter that leaves. In order of preference: one that lost its disk, one
 // that is broken, the one that is being exchanged, one that is still to be exchanged, one with a full
-// disk, one on the node with the most voters, one in the zone with the most voters, and the one with
-// the highest ID.
+// disk, one that is caught up but does not confirm the leader, one on the node with the most voters,
+// one in the zone with the most voters, and the one with the highest ID.
 func voterToRemove(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
@@ -46,6 +46,11 @@ func voterToRemove(o Observation, all []member) member {
 		if Fault(o, m.id) != "" {
 			full = 1
 		}
+		// While a silent voter stays, gateRemoveVoter may let no other one leave.
+		silent := 0
+		if o.contributes(m) && !o.confirms(m) {
+			silent = 1
+		}
 		node := crowd(func(m member) string {
 			if m.pod == nil {
 				return ""
@@ -53,7 +58,7 @@ func voterToRemove(o Observation, all []member) member {
 			return m.pod.Node
 		})
 		zone := crowd(o.zone)
-		return []int{useless, leaves, full, node(m), zone(m), int(m.id)}
+		return []int{useless, leaves, full, silent, node(m), zone(m), int(m.id)}
 	}
 	return slices.MaxFunc(all, func(a, b member) int { return slices.Compare(rank(a), rank(b)) })
 }
