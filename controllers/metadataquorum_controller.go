@@ -187,7 +187,7 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 		r.poller.Schedule(key, s.targets, s.backup.ip, r.interval(refusedPoll))
 		return retry(err)
 	}
-	last := poll.Round{Targets: s.targets, Responses: s.responses, BackupIP: s.backup.ip, Backup: s.backup.state}
+	last := poll.Round{Targets: s.targets, Responses: s.responses, Errors: s.obs.PollErrors, BackupIP: s.backup.ip, Backup: s.backup.state}
 	r.poller.Reported(key, last)
 	wait := step.RequeueAfter
 	refused, _ := errors.AsType[*refusal](actErr)

@@ -628,8 +628,10 @@ func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) 
 		if s.responses == nil && !s.responsesCurrent {
 			return errNotPolled
 		}
+		s.obs.PollErrors = r.poller.Errors(client.ObjectKeyFromObject(s.mq))
 	default:
-		s.responses, s.responsesCurrent = r.Admin.Look(ctx, s.targets), true
+		s.responses, s.obs.PollErrors = r.Admin.Look(ctx, s.targets)
+		s.responsesCurrent = true
 	}
 	var answers []*status.Member
 	for i, m := range s.responses {

@@ -113,6 +113,7 @@ func (s *scope) planSecurity() (err error) {
 		if m.NodeID != v1alpha1.BackupNodeID {
 			m.Internal, m.External = resources.Host(s.mq, m.NodeID), externalHosts(s.outside.status, m.NodeID)
 		}
+		m.PollError = s.obs.PollErrors[m.NodeID]
 		m.Follows = plan.CaughtUp(s.obs, m.NodeID)
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
 			m.Responds, m.Access = true, s.answers[at].Access

@@ -45,6 +45,7 @@ type Member struct {
 	HasPod    bool
 	Mounts    bool           // its Pod mounts its Secret
 	Responds  bool           // it responds to the operator
+	PollError string         // why it does not, or ""
 	Before030 bool           // it responds, and runs a release older than 0.3.0
 	Before040 bool           // it responds, and runs a release older than 0.4.0
 	Follows   bool           // the leader reports it as caught up

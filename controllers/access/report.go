@@ -119,7 +119,12 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 }
 
 func (s propagation) waiting(f Facts) string {
+	silent := slices.IndexFunc(f.Members, func(m Member) bool { return m.PollError != "" && slices.Contains(s.late, m.NodeID) })
 	switch {
+	case silent >= 0:
+		m := f.Members[silent]
+		return fmt.Sprintf("; %s follows the leader, but does not respond to the operator (%s): "+
+			"check its node and your NetworkPolicies, or delete the Pod", f.named([]int32{m.NodeID}), m.PollError)
 	case len(s.late) > 0:
 		return fmt.Sprintf("; %s did not load the new files within %s: check the kubelet, or delete the Pod", f.named(s.late), propagationTimeout)
 	case len(s.awaited) > 0:

@@ -19,12 +19,12 @@ import (
 // retryingAdmin polls again if a member does not respond. On a busy machine, a voter that misses one poll would stall the repair.
 type retryingAdmin struct{ controllers.QuorumAdmin }
 
-func (a retryingAdmin) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
-	responses := a.QuorumAdmin.Look(ctx, targets)
+func (a retryingAdmin) Look(ctx context.Context, targets []controllers.Target) ([]*status.Member, map[int32]string) {
+	responses, errs := a.QuorumAdmin.Look(ctx, targets)
 	for retries := 2; retries > 0 && slices.Contains(responses, nil); retries-- {
-		responses = a.QuorumAdmin.Look(ctx, targets)
+		responses, errs = a.QuorumAdmin.Look(ctx, targets)
 	}
-	return responses
+	return responses, errs
 }
 
 var _ = Describe("Voters that elect no leader", func() {

@@ -21,8 +21,8 @@ type watchedAdmin struct {
 	atLimit      atomic.Bool
 }
 
-func (a *watchedAdmin) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
-	responses := a.QuorumAdmin.Look(ctx, targets)
+func (a *watchedAdmin) Look(ctx context.Context, targets []controllers.Target) ([]*status.Member, map[int32]string) {
+	responses, errs := a.QuorumAdmin.Look(ctx, targets)
 	if len(targets) == 1 && slices.ContainsFunc(responses, func(m *status.Member) bool { return m != nil && m.Role == "Leader" }) {
 		a.leaderChecks.Add(1)
 	}
@@ -31,7 +31,7 @@ func (a *watchedAdmin) Look(ctx context.Context, targets []controllers.Target) [
 			m.Disk.DataLimitBytes, m.Disk.DataBytes = 400<<20, 401<<20
 		}
 	}
-	return responses
+	return responses, errs
 }
 
 var _ = DescribeTable("The operator checks a steady quorum at its leader, and reports its data limit", func(ctx SpecContext, production bool) {

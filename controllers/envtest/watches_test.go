@@ -28,7 +28,7 @@ type heldPolls struct {
 	lastPoll atomic.Pointer[time.Time]
 }
 
-func (a *heldPolls) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
+func (a *heldPolls) Look(ctx context.Context, targets []controllers.Target) ([]*status.Member, map[int32]string) {
 	if controller.ReconcileIDFromContext(ctx) != "" {
 		return a.QuorumAdmin.Look(ctx, targets)
 	}

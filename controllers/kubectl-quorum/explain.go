@@ -179,7 +179,7 @@ func (e *explanation) show(w io.Writer) error {
 // is longer than the operator's, because the plugin runs outside the cluster.
 type remoteMembers struct{ quorum.Client }
 
-func (m remoteMembers) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
+func (m remoteMembers) Look(ctx context.Context, targets []controllers.Target) ([]*status.Member, map[int32]string) {
 	addresses := make([]string, len(targets))
 	for i, t := range targets {
 		addresses[i] = net.JoinHostPort(t.IP, strconv.Itoa(resources.HealthPort))
@@ -188,7 +188,7 @@ func (m remoteMembers) Look(ctx context.Context, targets []controllers.Target) [
 	for _, answer := range answers {
 		printable.Fields(answer)
 	}
-	return answers
+	return answers, nil // the errors of a port forwarding say nothing about the operator's polls
 }
 
 func (remoteMembers) HandOff(context.Context, controllers.Target, status.HandoffRequest) (*status.HandoffAccepted, error) {

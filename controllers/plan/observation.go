@@ -32,6 +32,8 @@ type Observation struct {
 	// RecoverPods are the one-shot Pods that run `quorum recover`.
 	RecoverPods []FormatPod
 	Survivors   []Survivor // members that responded, by node ID
+	// PollErrors says why the other members did not respond, by node ID.
+	PollErrors map[int32]string
 	// Request is the QuorumRecovery in progress, or else the oldest incomplete one. It is nil if there is
 	// none. The operator does not look for a new one while a leader is confirmed. Recoverable is true if
 	// it has looked, and found that the QuorumRecovery CRD is installed.

@@ -33,7 +33,7 @@ func BackupTarget(ip string) Target { return Target{NodeID: v1alpha1.BackupNodeI
 type Admin interface {
 	// Look requests the status of all targets concurrently. The responses are in the targets' order, with
 	// nil for a member that did not respond in time.
-	Look(ctx context.Context, targets []Target) []*status.Member
+	Look(ctx context.Context, targets []Target) ([]*status.Member, Errors)
 	// HandOff asks a leader to start a handoff. A *status.Problem is the leader's refusal.
 	HandOff(ctx context.Context, leader Target, request status.HandoffRequest) (*status.HandoffAccepted, error)
 	// ChangeVoters asks a leader to add or remove a voter, and returns when that
@@ -81,10 +81,11 @@ func withStatusTimeout(ctx context.Context, yield func()) (context.Context, cont
 	return ctx, cancel
 }
 
-func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
+func (a admin) Look(ctx context.Context, targets []Target) ([]*status.Member, Errors) {
 	ctx, cancel := withStatusTimeout(ctx, runtime.Gosched)
 	defer cancel()
 	answers, look := make([]*status.Member, len(targets)), limitResponses(a.client)
+	errs := make([]error, len(targets))
 	var wg sync.WaitGroup
 	for i, t := range targets {
 		address := t.address(resources.HealthPort)
@@ -93,12 +94,13 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 			address = "https://" + t.address(resources.AdminPort)
 		}
 		wg.Go(func() {
-			answer, _ := t.client(look).Status(ctx, address)
+			answer, err := t.client(look).Status(ctx, address)
 			answers[i] = printable.Fields(answer)
+			errs[i] = err
 		})
 	}
 	wg.Wait()
-	return answers
+	return answers, errorsOf(targets, errs)
 }
 
 // HandOff does not follow redirects. A leader that has just resigned would redirect to its successor,

@@ -29,7 +29,7 @@ func TestSilentPodsTimeOutAfterASecond(t *testing.T) {
 			return nil, ctx.Err()
 		})
 		began, pod := time.Now(), Target{IP: "10.0.0.1"}
-		if got := a.Look(t.Context(), []Target{pod, pod}); got[0] != nil || got[1] != nil || time.Since(began) != time.Second {
+		if got, _ := a.Look(t.Context(), []Target{pod, pod}); got[0] != nil || got[1] != nil || time.Since(began) != time.Second {
 			t.Errorf("the members' responses are %v after %v", got, time.Since(began))
 		}
 		if got := a.Backup(t.Context(), pod); got != nil || time.Since(began) != 2*time.Second {

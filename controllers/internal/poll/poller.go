@@ -41,6 +41,7 @@ type polled struct {
 type Round struct {
 	Targets   []Target
 	Responses []*status.Member
+	Errors    Errors
 	BackupIP  string // "" if no backup runs
 	Backup    *status.Backup
 }
@@ -83,6 +84,16 @@ func (p *Poller) Responses(key types.NamespacedName, targets []Target) (_ []*sta
 		}
 	}
 	return responses, current
+}
+
+// Errors returns why members did not respond to the latest poll.
+func (p *Poller) Errors(key types.NamespacedName) Errors {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q := p.quorums[key]; q != nil {
+		return q.last.Errors
+	}
+	return nil
 }
 
 // Backup returns the latest response of the backup at an address, and whether the last poll included it.
@@ -159,7 +170,7 @@ func (p *Poller) ask(ctx context.Context, next Round) Round {
 	if next.BackupIP != "" {
 		wg.Go(func() { next.Backup = p.admin.Backup(ctx, BackupTarget(next.BackupIP)) })
 	}
-	next.Responses = p.admin.Look(ctx, next.Targets)
+	next.Responses, next.Errors = p.admin.Look(ctx, next.Targets)
 	wg.Wait()
 	return next
 }

@@ -20,15 +20,15 @@ type slowMembers struct {
 	running atomic.Int32
 }
 
-func (m *slowMembers) Look(_ context.Context, targets []Target) []*status.Member {
+func (m *slowMembers) Look(_ context.Context, targets []Target) ([]*status.Member, Errors) {
 	m.running.Add(1)
 	defer m.running.Add(-1)
 	if targets[0].IP == "hangs" {
 		time.Sleep(StatusTimeout)
-		return []*status.Member{nil}
+		return []*status.Member{nil}, Errors{targets[0].NodeID: "it hangs"}
 	}
 	time.Sleep(10 * time.Millisecond)
-	return []*status.Member{{NodeID: targets[0].NodeID}}
+	return []*status.Member{{NodeID: targets[0].NodeID}}, nil
 }
 
 func (m *slowMembers) Backup(_ context.Context, pod Target) *status.Backup {
@@ -88,6 +88,17 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 		responses, _ := p.Responses(key, healthy)
 		p.Reported(key, Round{Targets: healthy, Responses: responses})
 		expect("after a reconcile", healthy, false)
+	})
+}
+
+func TestThePollerKeepsTheErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPoller(t, 1)
+		p.Schedule(quorumKey(0), hanging, "", 0)
+		pass(2 * StatusTimeout)
+		if got := p.Errors(quorumKey(0))[0]; got != "it hangs" {
+			t.Errorf("the error is %q, want that of the request", got)
+		}
 	})
 }
 

@@ -35,7 +35,8 @@ func TestHostileStatusResponsesAreDropped(t *testing.T) {
 			targets[i].IP = "127.0.0.1"
 		}
 		accepted := 0
-		for _, m := range a.Look(t.Context(), targets) {
+		responses, _ := a.Look(t.Context(), targets)
+		for _, m := range responses {
 			if m != nil {
 				accepted++
 			}
@@ -60,7 +61,8 @@ func TestTextFromMembersIsCutAndEscaped(t *testing.T) {
 		return (&net.Dialer{}).DialContext(ctx, network, server.Listener.Addr().String())
 	})
 	pod := Target{IP: "127.0.0.1"}
-	member, backup := a.Look(t.Context(), []Target{pod})[0], a.Backup(t.Context(), pod)
+	members, _ := a.Look(t.Context(), []Target{pod})
+	member, backup := members[0], a.Backup(t.Context(), pod)
 	if member == nil || backup == nil {
 		t.Fatal("a response was dropped")
 	}

@@ -36,7 +36,7 @@ func healthyRound() Round {
 	}
 }
 
-func (m *steadyMembers) Look(_ context.Context, targets []Target) (responses []*status.Member) {
+func (m *steadyMembers) Look(_ context.Context, targets []Target) (responses []*status.Member, _ Errors) {
 	for _, t := range targets {
 		m.requests.Add(1)
 		responses = append(responses, m.state.Load().Responses[t.NodeID])
@@ -44,7 +44,7 @@ func (m *steadyMembers) Look(_ context.Context, targets []Target) (responses []*
 			time.Sleep(StatusTimeout)
 		}
 	}
-	return responses
+	return responses, nil
 }
 
 func (m *steadyMembers) Backup(context.Context, Target) *status.Backup { return m.state.Load().Backup }
