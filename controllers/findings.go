@@ -17,6 +17,10 @@ func outcomeOf(s *scope, step plan.Step, actErr error) plan.Outcome {
 	if since := s.mq.Status.FailingSince; since != nil {
 		out.FailsTooLong = s.obs.Now.Sub(since.Time) > s.obs.Want.MemberTimeout
 	}
+	if s.mq.Status.ObservedGeneration == s.mq.Generation {
+		out.WaitingSince = timeOf(s.mq.Status.WaitingSince)
+	}
+
 	subject := plan.Subject{Check: plan.CheckRequest}
 	refused, isRefusal := errors.AsType[*refusal](actErr)
 	switch {

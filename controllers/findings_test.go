@@ -286,14 +286,15 @@ func TestAVolumeThatStaysUnreadableStallsTheUpdate(t *testing.T) {
 		return func(s *scope, _ []*status.Member) {
 			s.obs.Pods[2].Revision, s.obs.Claims[2].PinnedTo.Unknown = "old", true
 			if since := s.obs.Now.Add(-d); d > 0 {
-				s.mq.Status.FailingSince = timePointer(since)
+				s.mq.Status.ObservedGeneration = s.mq.Generation
+				s.mq.Status.WaitingSince = timePointer(since)
 			}
 		}
 	}
 	s := trouble(unreadableAfter(0))
 	first := statusOf(s, plan.Next(s.obs), nil)
 	expectCondition(t, &first, false, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
-	if first.FailingSince == nil {
+	if first.WaitingSince == nil {
 		t.Error("the status does not record since when the read fails")
 	}
 	s = trouble(unreadableAfter(s.obs.Want.MemberTimeout + time.Second))

@@ -77,6 +77,9 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 	if c.Leader != nil {
 		c.Leader.ConfirmedBy = 0 // changes with every missed response
 	}
+	if c.WaitingSince != nil {
+		c.WaitingSince = &metav1.Time{} // changes with every reconcile if an outdated CRD drops it
+	}
 	if c.Quorum != nil {
 		c.Quorum.HighWatermark = 0
 		c.Quorum.LogEndOffset = 0
@@ -135,14 +138,15 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Drain = drainStatus(o)
 	next.ParkedClaims = parkedClaims(o)
 	next.Summary = summaryOf(o, members, next.Quorum)
-	failing := step.Failed || actErr != nil
 	switch {
-	case !failing:
+	case actErr == nil:
 		next.FailingSince = nil
 	case next.FailingSince == nil:
 		next.FailingSince = timePointer(o.Now)
 	}
-	finding := plan.Conclude(o, step, outcomeOf(s, step, actErr))
+	outcome := outcomeOf(s, step, actErr)
+	next.WaitingSince = timePointer(plan.WaitingSince(o, step, outcome))
+	finding := plan.Conclude(o, step, outcome)
 	next.Rollout = rolloutStatus(s, finding, next.Rollout)
 	reportSecurity(&next, s)
 	reportBackup(&next, s)

@@ -359,7 +359,8 @@ type RolloutSpec struct {
 	LeaderTrial *Duration `json:"leaderTrial,omitempty"`
 	// MemberTimeout is how long a restarted member may take to become ready and catch up. After that the
 	// quorum is Stalled. No other member is restarted in the meantime, and a new spec still applies
-	// immediately. It also limits how long running voters may have no leader. Default: 10m.
+	// immediately. It also limits how long running voters may have no leader, and every other wait
+	// that has no deadline. Default: 10m.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16

@@ -81,6 +81,10 @@ type MetadataQuorumStatus struct {
 	// the operator. After rollout.memberTimeout the quorum is Stalled.
 	// +optional
 	FailingSince *metav1.Time `json:"failingSince,omitempty"`
+	// WaitingSince is the time since which the operator has made no progress, and has been waiting for something
+	// that has no deadline. After rollout.memberTimeout the quorum is Stalled. A change of the spec resets it.
+	// +optional
+	WaitingSince *metav1.Time `json:"waitingSince,omitempty"`
 	// Stall says which check has set the condition Stalled. The condition ends when that check finds its cause gone.
 	// +optional
 	Stall *StallStatus `json:"stall,omitempty"`
@@ -417,6 +421,9 @@ type RolloutStatus struct {
 	// TrialStarted is true if an updated voter has led while only one voter was left on an old revision.
 	// +optional
 	TrialStarted bool `json:"trialStarted,omitempty"`
+	// TrialRestarts is how often an election has restarted the trial, not counting evictions.
+	// +optional
+	TrialRestarts int32 `json:"trialRestarts,omitempty"`
 	// EvictedEpoch is the last epoch of the trial whose leader was evicted. If the held voter leads in the next
 	// epoch, the operator hands off again.
 	// +optional

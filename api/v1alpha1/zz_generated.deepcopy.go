@@ -900,6 +900,10 @@ func (in *MetadataQuorumStatus) DeepCopyInto(out *MetadataQuorumStatus) {
 		in, out := &in.FailingSince, &out.FailingSince
 		*out = (*in).DeepCopy()
 	}
+	if in.WaitingSince != nil {
+		in, out := &in.WaitingSince, &out.WaitingSince
+		*out = (*in).DeepCopy()
+	}
 	if in.Stall != nil {
 		in, out := &in.Stall, &out.Stall
 		*out = new(StallStatus)

@@ -120,14 +120,21 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 }
 
 // compareWith adds the status that the operator has reported. Only that status can show that an action
-// was rejected, because explain plans actions but never tries them.
+// was rejected, because explain plans actions but never tries them, or that a wait is overdue.
 func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	refusals := []string{
 		v1alpha1.ReasonRefused, v1alpha1.ReasonRefusedForNow, v1alpha1.ReasonInvalidTemplate, v1alpha1.ReasonNameConflict,
 		v1alpha1.ReasonVolumeNotGrown, v1alpha1.ReasonVolumeNotModified, v1alpha1.ReasonDisruptionBudget,
 	}
+	stalled := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled)
+	stalledInWait := stalled != nil && stalled.ObservedGeneration == mq.Generation && mq.Status.WaitingSince != nil
 	switch {
+	case stalledInWait && mq.Status.FailingSince == nil:
+		e.Reason = stalled.Reason
+		e.Message = stalled.Message
+		e.Stalled = true
+		e.Next = []string{} // the plugin may reach members that the operator cannot
 	case ready != nil && ready.Reason == e.Reason:
 	case ready != nil && len(e.Next) > 0 && mq.Status.ObservedGeneration == mq.Generation && slices.Contains(refusals, ready.Reason):
 		e.Reason = ready.Reason

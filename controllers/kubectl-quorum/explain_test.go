@@ -40,3 +40,15 @@ func TestExplainTellsHowToEndAPause(t *testing.T) {
 		t.Errorf("%v\n%s\nwant it to say %s", err, &out, want)
 	}
 }
+
+func TestExplainReportsAnOverdueWait(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{}
+	mq.Status.WaitingSince = &metav1.Time{}
+	mq.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionStalled, Reason: v1alpha1.ReasonClaimDeleting, Message: "no progress"}}
+
+	e := &explanation{Reason: v1alpha1.ReasonReplacingVoter}
+	e.compareWith(mq)
+	if !e.Stalled || e.Message != "no progress" {
+		t.Errorf("got %+v, want the stall in the status", e)
+	}
+}

@@ -73,7 +73,7 @@ func (m *model) checkAges(o Observation, s Step) {
 		m.ages.quietAt = m.now
 	}
 	// The planner may prefer a member that has run for dnsCacheTTL, an observer that is not new, and a stable leader.
-	podsFrom := m.ages.quietAt.Add(-dnsCacheTTL)
+	podsFrom := m.ages.quietAt.Add(-max(dnsCacheTTL, m.want.MinReady))
 	claimsFrom := m.ages.quietAt.Add(-problemGrace)
 	electionFrom := m.ages.quietAt.Add(-leadershipStableAfter)
 	inTrouble := func(p Pod) bool { return p.Created.Before(podsFrom) && (!p.Ready || !CaughtUp(o, p.NodeID)) }

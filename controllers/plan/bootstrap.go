@@ -254,7 +254,12 @@ func format(o Observation) (Step, bool) {
 	case len(waits) > 0 && o.Revision.Invalid != "":
 		return invalidTemplate(o)
 	case len(waits) > 0:
-		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s%s", list(waits), cause, harmlessRestarts(o))
+		ends := OpenEnded
+		if slices.ContainsFunc(o.FormatPods, func(p FormatPod) bool { return p.Terminating || p.Phase != corev1.PodSucceeded }) {
+			ends = EndsByOwnTimeout
+		}
+		return waitUntil(ends, v1alpha1.ReasonBootstrapping,
+			"formatting the voters' PVCs; waiting for %s%s%s", list(waits), cause, harmlessRestarts(o))
 	}
 	return Step{}, false
 }

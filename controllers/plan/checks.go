@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -21,6 +22,10 @@ const (
 	checkNames      Check = "Names"        // see nameConflict
 	checkKeptClaim  Check = "PendingClaim" // see keptClaim
 
+	checkWait           Check = "Wait"           // a wait is overdue, and none of waitCauses explains it
+	checkRoutine        Check = "Routine"        // no rule applies, but a routine action is due again and again
+	checkSilentFollower Check = "SilentFollower" // see waitCauses
+
 	checkMember      Check = "Member"      // the member's Pod, or the Pod that prepares its PVC, has failed
 	checkJoiner      Check = "Joiner"      // the member cannot become a voter
 	checkTermination Check = "Termination" // the member's Pod is stuck terminating
@@ -37,7 +42,7 @@ func (c Check) ConcernsMember() bool {
 func (c Check) about(nodeID int32) Subject { return Subject{Check: c, Member: nodeID} }
 
 // recheck returns the earlier stall as its check sees it now, or the zero value if the cause is absent.
-func recheck(o Observation, out Outcome) Finding {
+func recheck(o Observation, step Step, out Outcome) Finding {
 	earlier := out.Earlier
 	if earlier.Reason == "" || o.NamespaceDeleting {
 		return Finding{}
@@ -46,10 +51,13 @@ func recheck(o Observation, out Outcome) Finding {
 	switch {
 	case earlier.Check == CheckRequest:
 		now = recheckRequest(o, out)
+	case earlier.Check.ofWait(): // the function overdue has checked it
 	case o.Identity == nil: // the rules have checked everything that exists
 	case retrying(o, earlier):
 		now = Finding{Unknown: true, ExplainsOutage: earlier.Member < v1alpha1.FirstObserverID}
-	case LeaderConfirmed(o): // the rules have had all facts, and would have reported it
+	case LeaderConfirmed(o) && Done(step.Reason): // all rules have had all facts, and would have reported it
+	case LeaderConfirmed(o) && earlier.Check.ConcernsMember():
+		now = recheckMemberWithLeader(o, earlier)
 	case earlier.Check.ConcernsMember():
 		now = recheckMember(o, earlier)
 	default:
@@ -67,10 +75,7 @@ func recheck(o Observation, out Outcome) Finding {
 
 // recheckRequest knows the answer once the request has been sent again and has got a verdict, or is no longer needed.
 func recheckRequest(o Observation, out Outcome) Finding {
-	succeeded := func(sent attempt) bool {
-		return sent.result == Succeeded && Describe(o.Want.Name, sent.action) == out.Earlier.Request
-	}
-	if slices.ContainsFunc(out.Results.earlier, succeeded) {
+	if out.Results.anySucceeded(func(a Action) bool { return Describe(o.Want.Name, a) == out.Earlier.Request }) {
 		return Finding{}
 	}
 	noVerdict := out.Failed.Reason != "" && out.Failed.Request == ""
@@ -90,6 +95,29 @@ func retrying(o Observation, stall Finding) bool {
 		return !all[i].Voter && Failure(o, all[i]) != ""
 	}
 	return stall.Check == checkMember && Failure(o, all[i]) == stall.Reason
+}
+
+// recheckMemberWithLeader repeats a check of one member that an earlier rule may have kept Next from reaching.
+func recheckMemberWithLeader(o Observation, stall Finding) Finding {
+	all := members(o)
+	i := slices.IndexFunc(all, func(m member) bool { return m.id == stall.Member })
+	if i < 0 || all[i].pod == nil {
+		return Finding{}
+	}
+
+	switch m := all[i]; {
+	case stall.Check == checkTermination, stall.Check == checkClaim:
+		return gateOneAtATime(o, []member{m})
+	case m.pod.Terminating, m.claim == nil, m.claim.Deleting: // the member is being replaced
+	case stall.Check == checkMember:
+		return settled(o, m)
+	case stall.Check == checkJoiner && o.joins(m):
+		return joinersWait(o)
+	case stall.Check == checkNode && m.mustMove() && (m.pod.unplaced() || o.outdated(m.pod)):
+		reason, advice := o.strandedAdvice(m)
+		return Finding{Reason: reason, Stalled: true, Message: fmt.Sprintf("member %s cannot get a new Pod: %s", m.pod.Name, advice)}
+	}
+	return Finding{}
 }
 
 // recheckMember repeats a check of one member while there is no leader.
@@ -116,15 +144,15 @@ func recheckMember(o Observation, stall Finding) Finding {
 	}
 }
 
-// recheckRule runs a rule that the wait for a leader may have kept Next from reaching.
+// recheckRule runs a rule that an earlier one may have kept Next from reaching.
 func recheckRule(o Observation, check Check) Finding {
 	table := o.rules()
 	i := slices.IndexFunc(table, func(r rule) bool { return r.check == check })
 	switch {
 	case check == checkNames, check == checkKeptClaim: // Next runs these whatever the rules decide
 		return Finding{}
-	case i < 0, table[i].needsLeader: // an operator before 0.7.0 has recorded no check
-		return Finding{Unknown: !o.hibernates()}
+	case i < 0, table[i].needsLeader && !LeaderConfirmed(o): // an operator before 0.7.0 has recorded no check
+		return Finding{Unknown: !o.hibernates() && !LeaderConfirmed(o)}
 	}
 	step, _ := table[i].apply(o)
 	return step.finding()

@@ -52,6 +52,7 @@ func (m *model) reconcile(works int) Step {
 			results.Record(a, Succeeded)
 		}
 	}
+	m.report(o, s, results)
 	m.memory.Leaderless = m.memory.Leaderless.After(o, results)
 	var status v1alpha1.RolloutStatus
 	m.memory.Update.Write(&status)
@@ -80,13 +81,17 @@ func (m *model) rememberMembers(o Observation) {
 
 const everything = 1000 // argument of reconcile for a reconcile in which all actions succeed
 
-// settle runs until nothing is left to do.
+// settle runs until nothing is left to do. No fault lasts, so no wait may become overdue.
 func (m *model) settle(bound int) {
 	var last Step
 	idle := 0
+	m.status = modelStatus{}
 	for range bound {
 		if last = m.reconcile(everything); last.Reason == v1alpha1.ReasonUpToDate && len(last.Actions) == 0 && len(m.late) == 0 {
 			return
+		}
+		if m.status.Check.ofWait() {
+			m.fail("not up to date, and stalled for a wait: %s\n%s", m.status.Message, m)
 		}
 		if idle++; len(last.Actions) > 0 {
 			idle = 0

@@ -66,6 +66,9 @@
 // Each rule, gate and other check returns a Finding. findings.go ranks them, and checks.go decides whether an earlier
 // stall lasts. To report a new cause, add a rule, or a row to that ranking. Never change another check's finding.
 //
+// A wait stalls after rollout.memberTimeout, unless its finding declares an Ending (waits.go). So give
+// an Ending to every new wait that can last a minute in a healthy quorum.
+//
 // # Quota
 //
 // When a ResourceQuota is exhausted, voters get the free quota first:
@@ -77,7 +80,8 @@
 //     the same requests and placement.
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
-// Reading order: observation.go, action.go, plan.go, findings.go, checks.go, members.go, ages.go, stage.go, bootstrap.go, discard.go,
+// Reading order: observation.go, action.go, plan.go, findings.go, checks.go, waits.go, overdue.go,
+// members.go, ages.go, stage.go, bootstrap.go, discard.go,
 // rollout.go, waves.go, gates.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recover.go, forecast.go.
 //

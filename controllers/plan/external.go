@@ -82,6 +82,6 @@ func externalPending(o Observation) (Step, bool) {
 	case o.Now.Sub(e.Since) > o.Want.MemberTimeout:
 		return stall(v1alpha1.ReasonExternalPending, "%s", e.Pending)
 	default:
-		return wait(v1alpha1.ReasonExternalPending, "%s", e.Pending)
+		return waitUntil(EndsByOwnTimeout, v1alpha1.ReasonExternalPending, "%s", e.Pending)
 	}
 }

@@ -16,6 +16,8 @@ type Finding struct {
 	// Unknown is true if the check cannot tell at present whether the cause exists.
 	Unknown bool
 	Stalled bool // progress needs a user's action, not just time
+	// Ends declares why a wait needs no limit. Without it, the wait stalls after rollout.memberTimeout.
+	Ends Ending
 	// NormalAtStart is true if every new quorum passes through this state. It then has the reason Bootstrapping.
 	NormalAtStart bool
 	// ExplainsOutage is true if Ready should report this finding, and not the missing leader.
@@ -66,6 +68,7 @@ type findings struct {
 	// These are known only once the step has been executed.
 	rejected Finding // the API server or the leader has rejected a request that the step needs
 	failed   Finding // a request has failed without a verdict, or an optional one was rejected
+	overdue  Finding // a wait has lasted too long
 	earlier  Finding // the stall in the status, unless its cause is absent
 }
 
@@ -78,6 +81,7 @@ func (f findings) first() Finding {
 		f.rule.ifStalled(),
 		f.keptClaim,
 		f.failed.ifStalled(),
+		f.overdue,
 		f.earlier,
 		f.rejected,
 		f.failed,
@@ -116,13 +120,18 @@ type Outcome struct {
 	FailsTooLong bool
 	// Earlier is the stall in the status, if the spec has not changed since.
 	Earlier Finding
+	// WaitingSince is the last result of the function of that name, if the spec has not changed since.
+	WaitingSince time.Time
 }
 
 // Conclude returns the finding that the conditions report after a step.
 func Conclude(o Observation, step Step, out Outcome) Finding {
-	f := findings{rule: step.finding(), rejected: out.Rejected, failed: out.Failed, earlier: recheck(o, out)}
-	if out.FailsTooLong {
-		f.rule.Stalled = step.Stalled || step.Failed
+	f := findings{
+		rule: step.finding(), rejected: out.Rejected, failed: out.Failed,
+		overdue: overdue(o, step, out), earlier: recheck(o, step, out),
+	}
+	unexplained := f.overdue.Check == checkWait || f.overdue.Check == checkRoutine // a failed request then says more
+	if out.FailsTooLong || unexplained {
 		f.rejected.Stalled, f.failed.Stalled = f.rejected.Reason != "", f.failed.Reason != ""
 	}
 	return f.first()
@@ -130,7 +139,7 @@ func Conclude(o Observation, step Step, out Outcome) Finding {
 
 func (s Step) finding() Finding {
 	return Finding{
-		Subject: s.Subject, Reason: s.Reason, Message: s.Message, Stalled: s.Stalled,
+		Subject: s.Subject, Reason: s.Reason, Message: s.Message, Stalled: s.Stalled, Ends: s.Ends,
 		NormalAtStart: s.NormalAtStart, ExplainsOutage: s.ExplainsOutage, Remedy: s.Remedy, Again: s.RequeueAfter,
 	}
 }
@@ -138,7 +147,7 @@ func (s Step) finding() Finding {
 // step returns the step that reports the finding and has these actions.
 func (f Finding) step(actions ...Action) Step {
 	return Step{
-		Subject: f.Subject, Reason: f.Reason, Message: f.Message, Stalled: f.Stalled,
+		Subject: f.Subject, Reason: f.Reason, Message: f.Message, Stalled: f.Stalled, Ends: f.Ends,
 		NormalAtStart: f.NormalAtStart, ExplainsOutage: f.ExplainsOutage, Remedy: f.Remedy, Actions: actions, RequeueAfter: f.Again,
 	}
 }

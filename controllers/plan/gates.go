@@ -117,7 +117,10 @@ func gateOneAtATime(o Observation, among []member) Finding {
 		case o.onLostNode(p):
 			return p.stuckTerminating()
 		case p.Terminating:
-			return Finding{Reason: v1alpha1.ReasonMemberTerminating, Message: fmt.Sprintf("Pod %s is shutting down", p.Name)}
+			return Finding{
+				Reason: v1alpha1.ReasonMemberTerminating, Ends: EndsByOwnTimeout,
+				Message: fmt.Sprintf("Pod %s is shutting down", p.Name),
+			}
 		case !p.Running && m.claim != nil && m.claim.Deleting:
 			return gateClaim(o, m)
 		}
@@ -239,12 +242,13 @@ func settled(o Observation, m member) Finding {
 		}
 	case !p.Ready:
 		return Finding{
-			Subject: subject, Reason: reason, NormalAtStart: reason == v1alpha1.ReasonMemberNotReady,
+			Subject: subject, Reason: reason, Ends: EndsByOwnTimeout, NormalAtStart: reason == v1alpha1.ReasonMemberNotReady,
 			Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why, WaitsFor(o, p))),
 		}
 	case !o.caughtUp(m):
 		return Finding{
-			Subject: subject, Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: o.behindFor(m) > o.Want.MemberTimeout,
+			Subject: subject, Reason: v1alpha1.ReasonMemberNotCaughtUp,
+			Ends: EndsByOwnTimeout, Stalled: o.behindFor(m) > o.Want.MemberTimeout,
 			Message: fmt.Sprintf("member %s has not caught up with the leader yet", o.podName(m.id)),
 		}
 	}
@@ -252,7 +256,7 @@ func settled(o Observation, m member) Finding {
 	// Started both come from the node's clock, so clock skew does not affect their difference.
 	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 {
 		return Finding{
-			Subject: subject, Reason: v1alpha1.ReasonSettling, Again: left,
+			Subject: subject, Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Again: left,
 			Message: fmt.Sprintf("member %s has been ready and caught up for less than %s (rollout.minReadySeconds); the wait ends at %s",
 				o.podName(m.id), o.Want.MinReady, clock(p.ReadySince.Add(o.Want.MinReady))),
 		}

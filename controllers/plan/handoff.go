@@ -53,7 +53,7 @@ func gateDNSCache(o Observation, candidates []Progress) ([]Progress, Finding) {
 	if o.update().reverts() && !o.onOldRevision(o.pod(first.NodeID)) {
 		message += ". If it rejects writes, run: " + o.handoffCommandTo([]Progress{first})
 	}
-	return nil, Finding{Reason: v1alpha1.ReasonSettling, Message: message, Again: end.Sub(o.Now)}
+	return nil, Finding{Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Message: message, Again: end.Sub(o.Now)}
 }
 
 // handoffCommandTo returns the command for a handoff to one of the candidates. Without --to, the voter

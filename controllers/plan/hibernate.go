@@ -66,10 +66,15 @@ func stopMembers(o Observation) (Step, bool) {
 		return refused(o.Pods[i].stuckTerminating())
 	}
 	if len(o.Pods) > 0 {
-		return wait(v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")
+		return waitUntil(EndsByOwnTimeout, v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")
 	}
 	if o.Backup.Pod != nil && !BackupIsKept(o) { // backupActions deletes this Pod
-		return wait(v1alpha1.ReasonHibernating, "waiting for the backup to store the last records and exit, for at most %s", lastRecordsWait)
+		ends := EndsAtDeadline
+		if stopped := o.Backup.MembersStopped; !stopped.IsZero() && o.Now.Sub(stopped) > lastRecordsWait {
+			ends = OpenEnded // its Pod may never finish terminating
+		}
+		return waitUntil(ends, v1alpha1.ReasonHibernating,
+			"waiting for the backup to store the last records and exit, for at most %s", lastRecordsWait)
 	}
 	return Step{}, false
 }

@@ -192,7 +192,7 @@ func gateElectionWait(o Observation) Finding {
 		}
 		if left := need - o.uptime(m.pod); left > 0 {
 			return Finding{
-				Reason: v1alpha1.ReasonSettling, Again: left,
+				Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Again: left,
 				Message: fmt.Sprintf("Pod %s is up to date; waiting until %s for the voters to elect a leader", m.pod.Name, clock(m.pod.Started.Add(need))),
 			}
 		}

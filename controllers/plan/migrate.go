@@ -83,7 +83,12 @@ func migrating(o Observation) (Step, bool) {
 	if !o.Want.Migrate || len(names) == 0 {
 		return Step{}, false
 	}
-	return wait(v1alpha1.ReasonMigratingStorage, "these PVCs are still to be replaced: %s", list(names))
+
+	ends := OpenEnded
+	if !newObserversSettled(o) {
+		ends = EndsByOwnTimeout
+	}
+	return waitUntil(ends, v1alpha1.ReasonMigratingStorage, "these PVCs are still to be replaced: %s", list(names))
 }
 
 // MigrationHint tells the user about PVCs that differ from the storage spec and stay so, or returns "".

@@ -85,6 +85,12 @@ type model struct {
 	separates func(*modelPod) bool // simulates a NetworkPolicy that keeps a Pod from the other members; nil if there is none
 	ages      ageState
 	outage    outageState // for the invariants of restarts without a leader
+
+	status   modelStatus
+	conclude func(Observation, Step, Outcome) Finding // Conclude, or Conclude with a bug
+	muted    func(id int32) bool                      // the member replicates, but does not respond to the operator; may be nil
+	// These are added to the two seconds that a Pod takes to start and to stop.
+	startTakes, stopTakes time.Duration
 }
 
 // lateAction is a request that is still in flight.
@@ -107,6 +113,7 @@ type modelClaim struct {
 	dir  string // the directory id on the disk; "" if the disk is empty
 	end  int64
 	full bool
+	held bool // a foreign Pod keeps it from being deleted
 	late bool // it was created after a member had run
 	zone *int // where its volume is; nil until a format Pod is scheduled
 
@@ -135,6 +142,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 		budgets: map[string]modelBudget{}, renderedBudgets: map[string]modelBudget{}, renderBudget: renderBudget,
 	}
 	m.plan = m.twice
+	m.conclude = Conclude
 	m.want = build(int(voters), 0).Want
 	m.want.Observers = observers
 	m.want.MinReady = 3 * time.Second
@@ -181,6 +189,7 @@ func (m *model) observe() Observation {
 			o.Survivors = append(o.Survivors, Survivor{p.NodeID, c.dir, m.epoch, c.end})
 		}
 	}
+	m.hideMuted(&o)
 
 	m.observeBudgets(&o)
 	account := Shared{Kind: KindServiceAccount, Name: "orders-member", State: SharedAbsent}
@@ -347,7 +356,7 @@ func (m *model) kubelet() {
 		c := m.claims[p.Claim]
 		switch {
 		case p.Silent: // its kubelet is unreachable
-		case p.Terminating && m.now.Sub(p.TerminatingSince) >= 2*time.Second:
+		case p.Terminating && m.now.Sub(p.TerminatingSince) >= 2*time.Second+m.stopTakes:
 			delete(m.pods, id)
 		case p.Terminating:
 			p.Running, p.Ready = false, false
@@ -364,7 +373,7 @@ func (m *model) kubelet() {
 			p.Problem = "ImagePullBackOff"
 		case c.foreign:
 			p.Problem, p.ErrorCode = "CrashLoopBackOff", "CLUSTER_ID_MISMATCH"
-		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second && m.now.Sub(p.crashed) >= 2*time.Second:
+		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second+m.startTakes && m.now.Sub(p.crashed) >= 2*time.Second:
 			if c.formattedWith != nil && !samePlan(c.formattedWith, c.Initial) {
 				m.fail("voter %d starts with the voters %v on its disk, want %v", id, c.formattedWith, c.Initial)
 			}
@@ -380,7 +389,7 @@ func (m *model) kubelet() {
 		p, f := m.pods[c.NodeID], m.formatPods[c.NodeID]
 		// Only a scheduled Pod keeps a PVC from being deleted.
 		mounted := !c.Pending && ((p != nil && p.Claim == name && p.Node != "") || (f != nil && f.Claim == name))
-		if c.Deleting && !mounted {
+		if c.Deleting && !mounted && !c.held {
 			m.diskGone[c.dir] = true
 			delete(m.claims, name)
 		}

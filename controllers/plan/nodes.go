@@ -66,9 +66,7 @@ func (o Observation) heldInPlace(m member) bool {
 func awaitPinnedNodes(o Observation) (Step, bool) {
 	for _, m := range members(o) {
 		if m.pod.existsNotTerminating() && o.outdated(m.pod) && m.claim != nil && m.claim.PinnedTo.Unknown {
-			s, ok := wait(v1alpha1.ReasonApplying, "cannot read the PV of PVC %s or its Node; retrying", m.claim.Name)
-			s.Failed = true
-			return s, ok
+			return wait(v1alpha1.ReasonApplying, "cannot read the PV of PVC %s or its Node; retrying", m.claim.Name)
 		}
 	}
 	return Step{}, false
@@ -121,7 +119,8 @@ func unplacedMember(o Observation, planned Step) Finding {
 	stalled := planned.Stalled || settled(o, m).Stalled
 	if advice := o.lostNodeAdvice(m); advice != "" {
 		return Finding{
-			Subject: checkMember.about(m.id), Reason: v1alpha1.ReasonMemberNotReady, Stalled: stalled, Again: planned.RequeueAfter,
+			Subject: checkMember.about(m.id), Reason: v1alpha1.ReasonMemberNotReady, Stalled: stalled,
+			Ends: EndsByOwnTimeout, Again: planned.RequeueAfter,
 			Message: fmt.Sprintf("Pod %s cannot be scheduled: %s", m.pod.Name, advice),
 		}
 	}
@@ -130,7 +129,8 @@ func unplacedMember(o Observation, planned Step) Finding {
 	}
 	if !m.mustMove() {
 		return Finding{
-			Subject: checkMember.about(m.id), Reason: v1alpha1.ReasonMemberNotReady, Stalled: stalled, Again: planned.RequeueAfter,
+			Subject: checkMember.about(m.id), Reason: v1alpha1.ReasonMemberNotReady, Stalled: stalled,
+			Ends: EndsByOwnTimeout, Again: planned.RequeueAfter,
 			Message: fmt.Sprintf("Pod %s cannot be scheduled: %s", m.pod.Name, m.claim.PinnedTo.recoveryText()),
 		}
 	}
@@ -139,6 +139,7 @@ func unplacedMember(o Observation, planned Step) Finding {
 		Subject: checkNode.about(m.id), Reason: reason, Message: fmt.Sprintf("Pod %s cannot be scheduled: %s", m.pod.Name, advice),
 		// A node is often cordoned only for a reboot, so a cordon stalls no sooner than any unschedulable Pod.
 		Stalled: stalled || m.claim.PinnedTo.Excluded,
+		Ends:    EndsByOwnTimeout,
 		Again:   planned.RequeueAfter,
 	}
 }

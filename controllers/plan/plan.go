@@ -18,10 +18,10 @@ type Step struct {
 	// time or offset, so they change only when the situation does.
 	Reason, Message string
 	Stalled         bool // progress needs a user's action, not just time
+	Ends            Ending
 	NormalAtStart   bool
 	ExplainsOutage  bool
 	Remedy          string
-	Failed          bool // a failed read holds up the step, which stalls the quorum if it lasts as long as a failed action would
 	Actions         []Action
 	RequeueAfter    time.Duration // delay until the next reconcile; always set, because members send no watch events
 }
@@ -108,7 +108,6 @@ func Next(o Observation) Step {
 		scaleDown:    scaleDownFirst(actions),
 	}
 	step := found.first().step(oneDisruption(actions)...)
-	step.Failed = planned.Failed
 	step.RequeueAfter = beforeDeadlines(o, step.RequeueAfter)
 	return step
 }

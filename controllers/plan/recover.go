@@ -388,7 +388,7 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		return stall(v1alpha1.ReasonRecovering, "Pod %s does not start%s; kubectl describe pod says more. To give up, "+
 			"remove spec.acceptedVerdict and delete that Pod", p.Name, parenthesis(p.Problem, p.Detail))
 	default:
-		return wait(v1alpha1.ReasonRecovering, "waiting for Pod %s%s", p.Name, parenthesis(p.ErrorCode, p.Problem))
+		return waitUntil(EndsWithPod, v1alpha1.ReasonRecovering, "waiting for Pod %s%s", p.Name, parenthesis(p.ErrorCode, p.Problem))
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // This file tells the user what the rule in leaderless.go does about an outage, or why it does nothing.
@@ -19,6 +18,9 @@ func withoutLeader(o Observation, symptom Finding) Finding {
 	lasted := leaderlessFor(o, func(member) bool { return true })
 	if lasted > o.Want.MemberTimeout {
 		return longWithoutLeader(o, symptom)
+	}
+	if lasted > 0 {
+		symptom.Ends = EndsByOwnTimeout
 	}
 	if lasted < leaderlessAfter {
 		return withRestarts(o, symptom)
@@ -50,7 +52,7 @@ func longWithoutLeader(o Observation, symptom Finding) Finding {
 		Reason: v1alpha1.ReasonNoLeader, Stalled: true, Again: pollQuiet,
 		Message: fmt.Sprintf("%s. The voters have been unready for more than %s (rollout.memberTimeout). A NetworkPolicy, a service mesh or DNS "+
 			"may keep them from reaching each other on port 9093, or the timeouts in spec.raft may be too short. To find out, run %s. %s",
-			symptom.Message, o.Want.MemberTimeout, shellquote.Command("kubectl logs -n %s %s", o.Want.Namespace, running.pod.Name), remedy(o)),
+			symptom.Message, o.Want.MemberTimeout, o.logsCommand(running.id), remedy(o)),
 	}
 }
 
@@ -80,7 +82,7 @@ func howToRestartByHand(o Observation) string {
 	}
 	for _, m := range slices.Backward(outdatedVoters(o)) {
 		if cmp.Or(unfitToRecreate(o, m), unfitToSpread(o, m)) == "" {
-			return steps + ". Next, run: " + shellquote.Command("kubectl delete pod -n %s %s", o.Want.Namespace, m.pod.Name)
+			return steps + ". Next, run: " + o.deletePodCommand(m)
 		}
 	}
 	return steps

@@ -141,7 +141,10 @@ func (o Observation) cooldown(m member) Finding {
 		}
 	}
 	last := o.Identity.Replacements[len(o.Identity.Replacements)-1]
-	return Finding{Reason: reason, Message: fmt.Sprintf("%s, and voter %s was replaced at %s. %s", cause, o.podName(last.NodeID), clock(last.At), next)}
+	return Finding{
+		Reason: reason, Ends: EndsAtDeadline,
+		Message: fmt.Sprintf("%s, and voter %s was replaced at %s. %s", cause, o.podName(last.NodeID), clock(last.At), next),
+	}
 }
 
 // wholeWithout reports whether the last replacement is complete, and all voters but m contribute. There must be an
@@ -286,6 +289,12 @@ func lostDisk(o Observation) Finding {
 				r.Reason = v1alpha1.ReasonVoterLost
 			}
 			return r
+		}
+		if what == diskGivenUp {
+			return Finding{
+				Reason:  v1alpha1.ReasonReplacingVoter,
+				Message: fmt.Sprintf("voter %s gets a new disk once PVC %s is gone", o.podName(m.id), m.claim.Name),
+			}
 		}
 		return Finding{
 			Reason:  v1alpha1.ReasonReplacingVoter,

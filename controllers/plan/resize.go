@@ -154,7 +154,7 @@ func reportExpansions(o Observation, include func(Resize) bool) (Step, bool) {
 	if waits == "" {
 		return Step{}, false
 	}
-	s, ok := wait(v1alpha1.ReasonResizingStorage, "%s; waiting for its storage driver", waits)
+	s, ok := waitUntil(EndsByOwnTimeout, v1alpha1.ReasonResizingStorage, "%s; waiting for its storage driver", waits)
 	s.RequeueAfter = pollQuiet // a change of the PVC triggers a reconcile
 	return s, ok
 }

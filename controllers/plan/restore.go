@@ -136,7 +136,7 @@ func restoring(o Observation) (Step, bool) {
 		}
 		return s, ok
 	case pod.Phase == corev1.PodRunning:
-		return wait(v1alpha1.ReasonRestoring, "restoring PVC %s; to see the progress, or what it waits for: %s",
+		return waitUntil(EndsWithPod, v1alpha1.ReasonRestoring, "restoring PVC %s; to see the progress, or what it waits for: %s",
 			claim.Name, shellquote.Command("kubectl logs -n %s %s", o.Want.Namespace, pod.Name))
 	}
 	return Step{}, false

@@ -29,6 +29,10 @@ type attempt struct {
 // Record adds the result of an action.
 func (rs *Results) Record(a Action, r Result) { rs.earlier = append(rs.earlier, attempt{a, r}) }
 
+func (rs *Results) anySucceeded(matches func(Action) bool) bool {
+	return slices.ContainsFunc(rs.earlier, func(e attempt) bool { return e.result == Succeeded && matches(e.action) })
+}
+
 // Admit reports whether action a may run after the recorded results. Most actions are independent, so
 // one failure does not stop the others.
 func (rs *Results) Admit(o Observation, a Action) bool {

@@ -166,7 +166,7 @@ func gateSteady(o Observation, p *Pod, then string) Finding {
 	need := min(first<<min(p.Restarts-1, 10), most)
 	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
 		return Finding{
-			Reason: v1alpha1.ReasonSettling, Stalled: p.Restarts >= 3, Again: need - up,
+			Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Stalled: p.Restarts >= 3, Again: need - up,
 			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s, at %s", p.Name, p.Restarts,
 				parenthesis(p.Detail), then, need, clock(p.Started.Add(need))),
 		}

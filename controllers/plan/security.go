@@ -1,6 +1,10 @@
 package plan
 
-import "github.com/kraft-operator/kraft-operator/api/v1alpha1"
+import (
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
 
 // Security summarizes the plan of package access. It is zero for a quorum without certificates.
 type Security struct {
@@ -27,6 +31,11 @@ func securityPending(o Observation) (Step, bool) {
 	r := o.Security.Pending
 	if r.Reason == "" || !r.Stalled && o.Memory.Ready {
 		return Step{}, false
+	}
+
+	// Package access limits the time for loading new files, but not for a restart that mounts them.
+	if !slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.LacksSecret }) {
+		r.Ends = EndsByOwnTimeout
 	}
 	return refused(r)
 }

@@ -12,6 +12,9 @@ import (
 // no canary tests them. The last voter on an old revision therefore keeps running while an updated voter
 // leads for rollout.leaderTrial, and a revert (revert.go) begins with a handoff to that voter. See ADR 44.
 
+// maxTrialRestarts is how often elections may restart a trial before it is no longer expected to end.
+const maxTrialRestarts = 3
+
 // oldVoters returns the voters whose Pods have an old revision and are not terminating.
 func oldVoters(o Observation) []member {
 	return slices.DeleteFunc(voterSet(o), func(m member) bool { return !m.pod.existsNotTerminating() || !o.onOldRevision(m.pod) })
@@ -63,8 +66,13 @@ func gateLeaderTrial(o Observation, next member) Finding {
 	if !o.Now.Before(end) {
 		return Finding{}
 	}
+
+	ends := EndsAtDeadline
+	if o.update().TrialRestarts > maxTrialRestarts {
+		ends = OpenEnded
+	}
 	return Finding{
-		Reason: v1alpha1.ReasonLeaderTrial, Again: end.Sub(o.Now),
+		Reason: v1alpha1.ReasonLeaderTrial, Ends: ends, Again: end.Sub(o.Now),
 		Message: fmt.Sprintf("%s leads with the new revision, on trial until %s. %s keeps revision %s until then. "+
 			"To finish sooner, lower rollout.leaderTrial. To go back, revert the spec",
 			PodName(o.Want.Name, o.View.Leader), clock(end), next.pod.Name, next.pod.Revision),
@@ -129,6 +137,18 @@ func (u Update) nextEvictedEpoch(o Observation) int32 {
 		return u.EvictedEpoch
 	}
 	return epoch
+}
+
+// nextTrialRestarts counts the elections of this trial that an updated voter has won, except after an eviction.
+func (u Update) nextTrialRestarts(o Observation) int32 {
+	if !sameUpdate(o) {
+		return 0
+	}
+	elected := u.Phase == OnTrial && o.updatedVoterLeads() && o.View.Epoch != o.Memory.Epoch
+	if elected && u.nextEvictedEpoch(o) != o.Memory.Epoch {
+		return u.TrialRestarts + 1
+	}
+	return u.TrialRestarts
 }
 
 // evicted reports whether an eviction has taken effect. The kubelet ends a Pod without deleting it.

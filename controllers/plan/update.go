@@ -27,6 +27,8 @@ type Update struct {
 	HeldVoter *int32
 	// EvictedEpoch is the last epoch in those phases whose updated leader was evicted, or 0.
 	EvictedEpoch int32
+	// TrialRestarts is how often an election has restarted the trial.
+	TrialRestarts int32
 }
 
 // Phase is the phase of an Update.
@@ -46,7 +48,7 @@ const (
 func ReadUpdate(status *v1alpha1.RolloutStatus) Update {
 	u := Update{
 		StableRevision: status.StableRevision, PreviousRevision: status.PreviousRevision,
-		HeldVoter: status.HeldVoter, EvictedEpoch: status.EvictedEpoch,
+		HeldVoter: status.HeldVoter, EvictedEpoch: status.EvictedEpoch, TrialRestarts: status.TrialRestarts,
 	}
 	switch {
 	case status.HandBackRequested && status.HandBackSucceeded:
@@ -65,6 +67,7 @@ func ReadUpdate(status *v1alpha1.RolloutStatus) Update {
 func (u Update) Write(status *v1alpha1.RolloutStatus) {
 	status.StableRevision, status.PreviousRevision = u.StableRevision, u.PreviousRevision
 	status.HeldVoter, status.EvictedEpoch = u.HeldVoter, u.EvictedEpoch
+	status.TrialRestarts = u.TrialRestarts
 	status.TrialStarted = u.Phase == OnTrial
 	status.HandBackRequested = u.Phase == HandBackRequested || u.Phase == HandedBack
 	status.HandBackSucceeded = u.Phase == HandedBack
@@ -98,6 +101,7 @@ func (u Update) advance(o Observation) Update {
 		return next
 	}
 	next.Phase, next.HeldVoter, next.EvictedEpoch = Holding, new(held.id), u.nextEvictedEpoch(o)
+	next.TrialRestarts = u.nextTrialRestarts(o)
 	// A successor that fails at once may have lost leadership before the operator saw it lead.
 	ledEarlier := u.Phase == OnTrial || (sameUpdate(o) && o.justHandedOffFrom(held.id))
 	if o.updatedVoterLeads() || (ledEarlier && !leadsByEviction(o, held.id, next.EvictedEpoch)) {

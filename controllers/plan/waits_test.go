@@ -1,0 +1,97 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+func TestATrialThatElectionsKeepRestartingStalls(t *testing.T) {
+	m := environment{}.runningQuorum(3, 0)
+	m.want.LeaderTrial = time.Hour
+	m.revision = "r2"
+	pass := func(d time.Duration) {
+		for end := m.now.Add(d); m.now.Before(end); m.reconcile(everything) {
+			m.now = m.now.Add(20 * time.Second)
+			m.tick()
+		}
+	}
+
+	for restarts := range maxTrialRestarts + 3 {
+		pass(20 * time.Minute)
+		if want := restarts > maxTrialRestarts; m.status.Stalled != want {
+			t.Fatalf("after %d restarts of the trial: %+v, want a stall: %t", restarts, m.status.Finding, want)
+		}
+		m.lead(m.leader)
+	}
+	if !strings.Contains(m.status.Message, "lower rollout.leaderTrial") {
+		t.Errorf("the message names no way out: %s", m.status.Message)
+	}
+
+	m.want.LeaderTrial = time.Minute
+	m.settle(300)
+}
+
+func TestAnOverdueWaitNamesItsCause(t *testing.T) {
+	responding := func(ids ...int32) change {
+		return func(o *Observation) {
+			for _, id := range ids {
+				o.Survivors = append(o.Survivors, Survivor{NodeID: id})
+			}
+		}
+	}
+	all := responding(0, 1, 2)
+	underPressure := claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Taint: "disk-pressure", TaintPasses: true} }, 2)
+	heldByTrial := func(o *Observation) {
+		o.Pods[0].Revision = "orders-bad"
+		o.Pods[1].Revision = "orders-bad"
+		o.Memory.Update.StableRevision = oldRevision
+	}
+
+	for says, o := range map[string]Observation{
+		"kubectl describe node n1":          build(3, 0, all, upgrade(0, 1), underPressure),
+		"kubectl logs -n '' orders-1":       build(3, 0, all, func(o *Observation) { o.View.VotersCommitted = false }),
+		"update Service orders-peers again": build(3, 0, all, func(o *Observation) { o.Shared[0].State = SharedOutdated }),
+		"member status is stale":            build(3, 0, all, func(o *Observation) { o.View.At = now.Add(-time.Minute) }),
+		"Pod orders-2 is not ready":         build(3, 0, all, deletingClaim(0), crashed("", 2), notFollowing(2)),
+		"kubectl describe pvc -n '' c0":     build(3, 0, noIdentity, noView, noPod(0, 1, 2), deletingClaim(0)),
+		"kubectl delete pod -n '' orders-2": build(3, 0, responding(0, 1), upgrade(), heldByTrial, unconfirmed(2)),
+	} {
+		s := Next(o)
+		if f := Conclude(o, s, Outcome{WaitingSince: now.Add(-o.Want.MemberTimeout)}); f.Stalled {
+			t.Errorf("stalled too early: %s", f.Message)
+		}
+		if f := Conclude(o, s, Outcome{WaitingSince: now.Add(-time.Hour)}); !f.Stalled || !strings.Contains(f.Message, says) {
+			t.Errorf("got %+v, want a stall that says %q", f, says)
+		}
+	}
+}
+
+func TestAWaitHidesNoStallWhoseCauseRemains(t *testing.T) {
+	for name, cause := range map[string]change{
+		"a missing Secret": func(o *Observation) {
+			o.Security.Pending = Finding{Reason: v1alpha1.ReasonInvalidSecret, Stalled: true}
+		},
+		"the data limit":          func(o *Observation) { o.View.DataLimit = 1 },
+		"a voter that is unready": unready(2),
+		"a voter that lags":       lagging(time.Hour, 2),
+		"a disk on a closed node": func(o *Observation) {
+			upgrade(0, 1, 1000, 1001)(o)
+			cordoned(2)(o)
+		},
+	} {
+		earlier := Outcome{Earlier: Next(quiet(cause)).finding()}
+		uncommitted := func(o *Observation) { o.View.VotersCommitted = false }
+
+		o := quiet(cause, uncommitted)
+		if f := Conclude(o, Next(o), earlier); !f.Stalled || f.Reason != earlier.Earlier.Reason {
+			t.Errorf("%s: got %+v, want the stall %s", name, f, earlier.Earlier.Reason)
+		}
+		o = quiet(uncommitted)
+		if f := Conclude(o, Next(o), earlier); f.Stalled {
+			t.Errorf("%s: the stall outlives its cause: %s", name, f.Message)
+		}
+	}
+}
