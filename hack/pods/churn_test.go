@@ -25,6 +25,7 @@ var (
 
 // TestChurn applies administrative operations to a quorum with default settings, behind a DNS cache.
 // It first measures each one alone, and then runs them in random pairs until the time is over.
+// No operation may stall the quorum.
 func TestChurn(t *testing.T) {
 	if *churnFor == 0 {
 		t.Skip("needs -churn: make churn runs it")
@@ -41,7 +42,7 @@ func TestChurn(t *testing.T) {
 				c.measure(*next)
 			}
 		}
-		s.step("all of these, two at a time", c.runPairs)
+		s.step("all of these, two at a time", s.withoutStall(c.runPairs))
 		s.step("read everything back", s.ReadBack)
 	})
 }
@@ -108,10 +109,10 @@ func (c *churn) measure(op operation) {
 	if err := c.awaitOpenPDBs(c.t.Context()); err != nil {
 		c.t.Fatal(err)
 	}
-	c.step(op.name, func(ctx context.Context) (string, error) {
+	c.step(op.name, c.withoutStall(func(ctx context.Context) (string, error) {
 		elections, err := c.run(ctx, op)
 		return fmt.Sprintf("elections: %d, longest gap %d ms", elections, c.Load.LongestGap().Milliseconds()), err
-	})
+	}))
 }
 
 // runPairs runs all operations repeatedly, each time in a different order. The second of a pair starts

@@ -3,6 +3,7 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
@@ -101,4 +103,25 @@ func (s *suite) awaitMessage(ctx context.Context, text string) error {
 		}
 		return "", nil
 	})
+}
+
+// withoutStall returns a step that fails as soon as the quorum is Stalled, as a release of Flux or Helm does.
+func (s *suite) withoutStall(step func(context.Context) (string, error)) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		stop := every(250*time.Millisecond, func() {
+			var mq v1alpha1.MetadataQuorum
+			if err := s.Kube.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: s.Name}, &mq); err != nil {
+				return // the step may be restarting the API server
+			}
+			if c := apimeta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled); c != nil {
+				cancel(fmt.Errorf("%w: the quorum has stalled with %s: %s", scenario.ErrViolated, c.Reason, c.Message))
+			}
+		})
+
+		result, err := step(ctx)
+		stop()
+		return result, cmp.Or(context.Cause(ctx), err)
+	}
 }
