@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -143,7 +142,8 @@ func newBackupVerify(e *Env) *cobra.Command {
 		Use:   "verify URL",
 		Short: "Test that a backup restores",
 		Long: `Restore the chain with the latest point, or with --all every chain, into a scratch directory, check the result, and remove
-it. The exit code is 1 if a chain does not restore.
+it. The exit code is 1 if a chain does not restore. The copy is not encrypted. If a run is killed, the next one with the
+same URL and --scratch removes its copy.
 
 ` + locationHelp,
 		Example: `  quorum backup verify /mnt/backups/orders
@@ -205,10 +205,19 @@ func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]check
 	if err != nil {
 		return nil, err
 	}
+	if err := removeAbandonedCopies(l.env.FS, scratch); err != nil {
+		fmt.Fprintf(l.env.Stderr, "warning: an earlier run has left a copy of the data; delete it: %s\n", program.OneLine(err))
+	}
+	dir, release, err := claimVerifyDir(l.env.FS, scratch)
+	if err != nil {
+		return nil, fmt.Errorf("use the scratch directory: %w; choose another with --scratch DIR", err)
+	}
+	defer release()
+
 	progress := l.env.ProgressLine()
 	defer progress.End()
 	for i, r := range results {
-		err := catalog.Verify(cmd.Context(), r.Chain, keys, l.env.FS, path.Join(scratch, "verify-"+rand.Text()), func(done, total int64) {
+		err := catalog.Verify(cmd.Context(), r.Chain, keys, l.env.FS, path.Join(dir, "data"), func(done, total int64) {
 			progress.Show("chain %d of %d: read %d of %d MiB", i+1, len(results), done>>20, total>>20)
 		})
 		if _, damage := errors.AsType[*backup.DamageError](err); damage || errors.Is(err, fs.ErrPermission) {

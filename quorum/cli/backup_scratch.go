@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"path"
+	"regexp"
+
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// Each run of `backup verify` has its own directory, and locks a file beside it for as long as the
+// directory exists. A directory without that lock is therefore from a run that was killed.
+const verifyLockSuffix = ".lock"
+
+var verifyDirName = regexp.MustCompile(`^verify-[A-Z2-7]{26,}$`)
+
+// claimVerifyDir creates the directory of this run. The caller must call release, which removes it.
+func claimVerifyDir(fsys vfs.FS, scratch string) (dir string, release func(), err error) {
+	if err := fsys.MkdirAll(scratch); err != nil {
+		return "", nil, err
+	}
+	dir = path.Join(scratch, "verify-"+rand.Text())
+	lock, err := fsys.Lock(dir + verifyLockSuffix)
+	if err != nil {
+		return "", nil, err
+	}
+
+	release = func() {
+		_ = removeTree(fsys, dir) // the next run removes what remains
+		_ = lock.Close()
+		_ = fsys.Remove(dir + verifyLockSuffix)
+	}
+	if err := fsys.MkdirAll(dir); err != nil {
+		release()
+		return "", nil, err
+	}
+	return dir, release, nil
+}
+
+// removeAbandonedCopies removes the directories of killed runs, which have decrypted data.
+func removeAbandonedCopies(fsys vfs.FS, scratch string) error {
+	names, _ := fsys.List(scratch) // claimVerifyDir reports an unusable directory
+	var errs []error
+	for _, name := range names {
+		if !verifyDirName.MatchString(name) {
+			continue
+		}
+		dir := path.Join(scratch, name)
+		// The lock file of another user cannot be opened.
+		if running, err := fsys.Locked(dir + verifyLockSuffix); err == nil && !running {
+			errs = append(errs, removeTree(fsys, dir), removeTree(fsys, dir+verifyLockSuffix))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// removeTree differs from vfs.RemoveAll in that it removes a link instead of following it, and that
+// another process may remove the same files at the same time.
+func removeTree(fsys vfs.FS, name string) error {
+	err := fsys.Remove(name)
+	if notEmpty := errors.Is(err, fs.ErrExist); notEmpty {
+		names, _ := fsys.List(name) // after a failure, the second Remove fails too
+		for _, inner := range names {
+			if err := removeTree(fsys, path.Join(name, inner)); err != nil {
+				return err
+			}
+		}
+		err = fsys.Remove(name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
