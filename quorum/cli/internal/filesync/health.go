@@ -97,6 +97,9 @@ func (h *health) observe() state {
 	s := h.get()
 	if isReplaced {
 		s.notReady = errReplaced
+		if cause := cmp.Or(s.repairErr, s.writeErr); cause != nil {
+			s.notReady = fmt.Errorf("%w: %w", errReplaced, cause)
+		}
 		s.repairErr = cmp.Or(s.repairErr, errReplaced)
 	}
 	return s

@@ -59,6 +59,7 @@ type syncer struct {
 	receivers []receiver
 	skipped   map[string]error // the keys that the last write skipped
 	verified  time.Time        // when the files were last compared with the disk
+	takeovers int              // how many have been logged
 }
 
 func newSyncer(o Options) *syncer {
@@ -266,6 +267,7 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 	err := cmp.Or(tooLarge, s.checkState(files, origin))
 	if err == nil {
 		result.Changed, err = s.Dir.Write(files, origin)
+		s.logTakeover()
 	}
 	result.Origin, result.Files = s.Dir.Origin(), s.Dir.Len()
 	notReady := s.readiness(err)
@@ -341,10 +343,24 @@ func (s *syncer) repairIfDue(interval time.Duration) {
 			now.countChange()
 		}
 	})
-	if repaired {
-		s.Log.Warn("Restored files that another program had changed; mount the directory read-only")
-		s.signalChange()
+	if !repaired {
+		return
 	}
+
+	if tookOver := s.logTakeover(); !tookOver {
+		s.Log.Warn("Restored files that another program had changed; mount the directory read-only")
+	}
+	s.signalChange()
+}
+
+// logTakeover reports whether the last write or repair has taken over a directory, and logs that.
+func (s *syncer) logTakeover() bool {
+	if s.Dir.Takeovers() == s.takeovers {
+		return false
+	}
+	s.takeovers = s.Dir.Takeovers()
+	s.Log.Warn("Took over the directory after it was deleted or replaced", "prefix", s.Prefix, "files", s.Dir.Len())
+	return true
 }
 
 func (s *syncer) noteContact(status client.TableStatus) {

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,12 +25,16 @@ const (
 	ownPrefix     = "..sync"  // all other entries start with it
 	versionPrefix = "..sync_" // a version: ..sync_RANDOM_CHECKSUM
 	listSuffix    = ".list"   // after a version's name: its paths
+	spareSuffix   = ".spare"  // after a version's name: some of its files, for the next version
+	oldSuffix     = ".old_"   // after a version's name, with a random number: it is being removed
 	strayPrefix   = "..sync.stray_"
 	originFile    = "..sync.origin"
 	lockFile      = "..sync.lock"
-	spareDir      = "..sync.spare"
-	oldDir        = "..sync.old" // a version while it is being removed
 	tempFile      = "..sync.tmp"
+
+	// Releases up to 0.10.0 used these names, which have no list.
+	legacySpareDir = "..sync.spare"
+	legacyOldDir   = "..sync.old"
 )
 
 // recycleAbove is the number of files above which a replaced version is renamed and reused, because linking each file into a
@@ -49,6 +54,7 @@ type Origin struct {
 //   - ..data links to a complete version, or does not exist yet.
 //   - The files below a version's name never change, and the name is not used again. Once the version is replaced,
 //     its name disappears before any of its files.
+//   - A version's list is written before its files, and removed after them.
 //   - The stored origin is not older than the files.
 //
 // Nothing is synced to disk, which would delay every change. After a power failure, the checksum in the version's name tells
@@ -56,32 +62,55 @@ type Origin struct {
 type Dir struct {
 	identity atomic.Pointer[identity] // nil while no directory is locked
 
-	root    *os.Root
+	settings
+	root    rootDir
 	lock    io.Closer
 	origin  Origin
 	current *version // the target of ..data; nil if there is none
 	spare   *version // nil, or a subset of the current files from which the next version is built
 
 	knowsPrefix bool // tells an empty prefix in the origin from the missing one of 0.4.0
+	takeovers   int
+}
+
+// settings are what only tests change.
+type settings struct {
+	openRoot     func(name string) (rootDir, error)
+	recycleAbove int
 }
 
 // Open creates or opens a directory, and locks it. It fails if the directory has entries, unless a Dir has used it before.
 func Open(name string) (*Dir, error) {
-	if err := os.MkdirAll(name, 0o755); err != nil { //nolint:gosec // for programs of other users
-		return nil, err
-	}
-	root, err := os.OpenRoot(name)
+	return settings{openRoot: openRootDir, recycleAbove: recycleAbove}.open(name)
+}
+
+func (s settings) open(name string) (*Dir, error) {
+	d, err := s.openUnlocked(name, 0o755) // for programs of other users
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{root: root}
 	if err := d.load(); err != nil {
 		d.Close()
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+	if d.Written() {
+		_, _ = d.tidy(nil) // the first Write repeats it, and reports a failure
+	}
 	return d, nil
 }
 
+func (s settings) openUnlocked(name string, mode fs.FileMode) (*Dir, error) {
+	if err := os.MkdirAll(name, mode); err != nil {
+		return nil, err
+	}
+	root, err := s.openRoot(name)
+	if err != nil {
+		return nil, err
+	}
+	return &Dir{settings: s, root: root}, nil
+}
+
+// load locks the directory, and reads its state.
 func (d *Dir) load() error {
 	entries, err := d.entries()
 	if err != nil {
@@ -98,7 +127,7 @@ func (d *Dir) load() error {
 	}
 	d.lock, err = vfs.OS.Lock(filepath.Join(d.root.Name(), lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
-		return errors.New("another quorum sync is using it")
+		return errors.New("another quorum sync is using it: stop that process, or use another directory")
 	}
 	if err != nil {
 		return err
@@ -107,10 +136,7 @@ func (d *Dir) load() error {
 		return err
 	}
 	_ = d.root.Chmod(lockFile, 0o644) // so that other users can copy the whole directory
-	if text, err := d.root.ReadFile(originFile); err == nil {
-		_ = json.Unmarshal(text, &d.origin) // a power failure may have emptied it
-		d.knowsPrefix = bytes.Contains(text, []byte(`"prefix":`))
-	}
+	d.loadOrigin()
 	name, _ := d.root.Readlink(dataLink)
 	if !strings.HasPrefix(name, versionPrefix) {
 		return nil
@@ -123,8 +149,14 @@ func (d *Dir) load() error {
 		_ = storeList(d.root, name, d.current.files.sorted()) // without it, the next start only takes strays for damage
 		d.current.unlisted = false
 	}
-	_, _ = d.tidy(nil) // the first Write repeats it, and reports a failure
 	return nil
+}
+
+func (d *Dir) loadOrigin() {
+	if text, err := d.root.ReadFile(originFile); err == nil {
+		valid := json.Unmarshal(text, &d.origin) == nil // a power failure may have emptied it
+		d.knowsPrefix = valid && bytes.Contains(text, []byte(`"prefix":`))
+	}
 }
 
 // entries lists the directory by its name, because an os.Root would also stat each entry.
@@ -204,7 +236,7 @@ func (d *Dir) write(files []File, origin Origin) (changed bool, err error) {
 	if !d.Written() {
 		return d.swap(files, wanted, origin, nil)
 	}
-	if d.Len() != len(wanted) || d.current.files.lacks(wanted) > 0 {
+	if d.Len() != len(wanted) || d.current.files.lacks(wanted) > 0 || !d.isLinked() {
 		return d.swap(files, wanted, origin, d.current)
 	}
 	d.current.files = wanted // share the caller's memory
@@ -212,8 +244,22 @@ func (d *Dir) write(files []File, origin Origin) (changed bool, err error) {
 	return relinked, errors.Join(d.storeOrigin(origin), err)
 }
 
+// isLinked reports whether ..data still links to the current version.
+func (d *Dir) isLinked() bool {
+	target, _ := d.root.Readlink(dataLink)
+	return target == d.current.name
+}
+
 // swap replaces the current version by a new one, which shares the unchanged files of source. That may be nil.
 func (d *Dir) swap(files []File, wanted contents, origin Origin, source *version) (changed bool, err error) {
+	if info, err := d.root.Lstat(dataLink); err == nil && info.Mode().Type() != fs.ModeSymlink {
+		return false, fmt.Errorf("%s: %s is not a link, as after a copy that follows links: "+
+			"move the directory away, or replace it by a copy made with cp -a", d.root.Name(), dataLink)
+	}
+	if !d.Written() {
+		_ = d.removeUnpublished() // a process may be killed during each first write; tidy reports a failure
+	}
+
 	name := fmt.Sprint(versionPrefix, rand.Uint64(), checksum(files))
 	var next *version
 	if err = storeList(d.root, name, files); err == nil {
@@ -223,7 +269,7 @@ func (d *Dir) swap(files []File, wanted contents, origin Origin, source *version
 		err = fmt.Errorf("%s: %w", d.root.Name(), failed.Err) // without the version's name, so that a retry has the same error
 	}
 	if err != nil {
-		return false, errors.Join(err, d.root.RemoveAll(name), d.root.RemoveAll(name+listSuffix))
+		return false, errors.Join(err, d.removeUnpublished())
 	}
 	replaced := d.current
 	d.current = next
@@ -234,7 +280,7 @@ func (d *Dir) swap(files []File, wanted contents, origin Origin, source *version
 // publish builds a version, from the spare if there is one, and points ..data to it.
 func (d *Dir) publish(name string, wanted contents, origin Origin, source *version) (next *version, err error) {
 	next, d.spare = d.spare, nil
-	if next == nil || next.rename(name) != nil {
+	if next == nil || !d.prepareSpare(next, wanted) || next.rename(name) != nil {
 		next, err = newVersion(d.root, name)
 	}
 	if err != nil {
@@ -246,7 +292,24 @@ func (d *Dir) publish(name string, wanted contents, origin Origin, source *versi
 	if err := d.storeOrigin(origin); err != nil {
 		return nil, err
 	}
+	if err := d.setAsideForNewKeys(wanted); err != nil {
+		return nil, err
+	}
 	return next, d.replace(dataLink, func() error { return d.root.Symlink(name, tempFile) })
+}
+
+// prepareSpare removes the outdated files of the spare, and reports whether the other wanted files
+// can be added. A program that has kept a folder open may have created a stray in it.
+func (d *Dir) prepareSpare(spare *version, wanted contents) bool {
+	if spare.strip(wanted) != nil {
+		return false
+	}
+	for name := range wanted {
+		if _, exists := spare.files[name]; !exists && !d.isFree(path.Join(spare.name, name)) {
+			return false
+		}
+	}
+	return true
 }
 
 func (d *Dir) storeOrigin(origin Origin) error {
@@ -266,7 +329,11 @@ func (d *Dir) storeOrigin(origin Origin) error {
 
 // replace atomically replaces an entry by the tempFile that the function creates.
 func (d *Dir) replace(name string, createTemp func() error) error {
-	if err := d.root.RemoveAll(tempFile); err != nil {
+	err := ignoreMissing(d.root.Remove(tempFile))
+	if errors.Is(err, fs.ErrExist) { // a copy that follows links has made it a directory
+		err = d.setAside(tempFile)
+	}
+	if err != nil {
 		return err
 	}
 	if err := createTemp(); err != nil {
@@ -285,10 +352,12 @@ func (d *Dir) tidy(replaced *version) (relinked bool, err error) {
 	}
 	relinked, err = d.updateLinks(entries, cmp.Or(replaced, d.current).files)
 	if replaced != nil {
-		err = errors.Join(err, d.retire(replaced))
+		if failed := d.retire(replaced); failed != nil {
+			return relinked, errors.Join(err, failed) // the next call needs its list
+		}
 	}
 	err = errors.Join(err, d.removeLeftovers(entries))
-	if d.spare == nil && d.Len() > recycleAbove && err == nil {
+	if d.spare == nil && d.Len() > d.recycleAbove && err == nil {
 		d.makeSpare()
 	}
 	return relinked, err
@@ -319,60 +388,30 @@ func (d *Dir) updateLinks(entries []fs.DirEntry, previous contents) (created boo
 	return created, err
 }
 
-// retire takes its name from a replaced version, so that a reader finds it whole or not at all. The version then becomes the
-// spare, or a leftover.
+// retire makes a replaced version the spare, or discards it.
 func (d *Dir) retire(replaced *version) error {
-	if err := d.remove(oldDir); err != nil {
-		return err
+	if err := replaced.withdraw(); err != nil {
+		return ignoreMissing(err)
 	}
-	switch err := replaced.rename(oldDir); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	}
-	if !replaced.unlisted && !d.moveStrays(replaced) {
-		return d.setAsideVersion(replaced)
-	}
+
 	wanted := d.current.files
-	worthRecycling := len(wanted) > recycleAbove && replaced.files.lacks(wanted) <= recycleAbove
-	if worthRecycling && !replaced.damaged && replaced.rename(spareDir) == nil && replaced.strip(wanted) == nil {
-		d.spare = replaced
+	worthRecycling := len(wanted) > d.recycleAbove && replaced.files.lacks(wanted) <= d.recycleAbove
+	if !worthRecycling || replaced.damaged || !d.moveStrays(replaced) {
+		return d.discard(replaced)
 	}
+	if replaced.strip(wanted) != nil || replaced.rename(d.current.name+spareSuffix) != nil {
+		return d.discard(replaced)
+	}
+	d.spare = replaced
 	return nil
-}
-
-// removeLeftovers removes what retire has left, and what a process that was killed may have left.
-func (d *Dir) removeLeftovers(entries []fs.DirEntry) error {
-	err := d.remove(oldDir)
-	if d.spare == nil {
-		err = errors.Join(err, d.remove(spareDir))
-	}
-	for _, e := range entries {
-		name := e.Name()
-		otherVersion := strings.HasPrefix(name, versionPrefix) && strings.TrimSuffix(name, listSuffix) != d.current.name
-		if otherVersion && d.root.Rename(name, oldDir) == nil { // the replaced version is already gone
-			err = errors.Join(err, d.remove(oldDir))
-		}
-	}
-	return err
-}
-
-// remove removes a directory, or sets it aside if it has files of another user.
-func (d *Dir) remove(name string) error {
-	err := d.root.RemoveAll(name)
-	if errors.Is(err, fs.ErrPermission) {
-		return d.setAside(name)
-	}
-	return err
 }
 
 // makeSpare copies the current version. A failure only makes the next change slower.
 func (d *Dir) makeSpare() {
-	spare, err := newVersion(d.root, spareDir)
+	spare, err := newVersion(d.root, d.current.name+spareSuffix)
 	if err == nil && spare.fill(d.current.files, d.current) == nil {
 		d.spare = spare
 		return
 	}
-	_ = d.root.RemoveAll(spareDir)
+	_ = d.removeUnpublished()
 }

@@ -58,7 +58,7 @@ func wantFiles(t *testing.T, dir string, pairs ...string) {
 	}
 	version, err := os.Readlink(filepath.Join(dir, dataLink))
 	must(t, err)
-	expected := map[string]bool{dataLink: true, version: true, version + listSuffix: true, lockFile: true, originFile: true, spareDir: len(pairs) > recycleAbove}
+	expected := map[string]bool{dataLink: true, version: true, version + listSuffix: true, lockFile: true, originFile: true, version + spareSuffix: len(pairs) > recycleAbove}
 	for _, f := range got {
 		top, _, _ := strings.Cut(f.Path, "/")
 		expected[top] = true
@@ -128,7 +128,7 @@ func TestLargeDirectoriesAreRecycled(t *testing.T) {
 	}
 	write(t, d, 0, append([]string{"a=0"}, many...)...)
 	for i, few := range [][]string{{"a=1"}, {"a/b/c=2"}, {"a/b/d=3", "b=3"}, {"a=1"}, {"b=1"}} {
-		spare, err := os.Stat(filepath.Join(dir, spareDir))
+		spare, err := os.Stat(filepath.Join(dir, d.current.name+spareSuffix))
 		must(t, err)
 		old := filepath.Join(dir, d.current.name)
 		pairs := slices.Concat(few, many)
@@ -139,7 +139,7 @@ func TestLargeDirectoriesAreRecycled(t *testing.T) {
 		if _, err := os.Stat(old); err == nil || !os.SameFile(spare, now) {
 			t.Errorf("%q: the old version has its name: %t; the spare was used: %t", few, err == nil, os.SameFile(spare, now))
 		}
-		if left, err := os.ReadDir(filepath.Join(dir, spareDir)); err != nil || len(left) != 1 {
+		if left, err := os.ReadDir(filepath.Join(dir, d.current.name+spareSuffix)); err != nil || len(left) != 1 {
 			t.Errorf("%q: the spare has %v, %v; want no outdated file or empty directory", few, left, err)
 		}
 	}
@@ -381,7 +381,46 @@ func TestAListThatWasCutOffIsIgnored(t *testing.T) {
 	must(t, os.Truncate(filepath.Join(dir, d.current.name+listSuffix), int64(len("b/c\n"))))
 	must(t, os.Truncate(filepath.Join(dir, "b/c"), 0))
 	write(t, open(t, dir), 2, "b/c=1")
+
+	aside, err := filepath.Glob(filepath.Join(dir, strayPrefix+"*", "b", "*"))
+	if len(aside) != 1 || filepath.Base(aside[0]) != "deleted" {
+		t.Fatalf("set aside %q, %v; want only the file whose writer is unknown", aside, err)
+	}
+	must(t, os.RemoveAll(filepath.Dir(filepath.Dir(aside[0]))))
 	wantFiles(t, dir, "b/c=1")
+}
+
+func TestAPowerFailureLeavesNoVersionBehind(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=1", "b/c=1")
+	d.Close()
+	for _, name := range []string{d.current.name + listSuffix, originFile, "b/c"} {
+		must(t, os.Truncate(filepath.Join(dir, name), 0))
+	}
+	write(t, open(t, dir), 1, "a=1", "b/c=1")
+	wantFiles(t, dir, "a=1", "b/c=1")
+}
+
+func TestTheSpareOfAnEarlierReleaseIsRemoved(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=1", "b/c=1")
+	d.Close()
+	must(t, os.CopyFS(filepath.Join(dir, legacySpareDir), os.DirFS(filepath.Join(dir, dataLink))))
+	open(t, dir)
+	wantFiles(t, dir, "a=1", "b/c=1")
+}
+
+func TestADeletedDirectoryReturnsWithItsMode(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "files")
+	must(t, os.Mkdir(dir, 0o700))
+	d := open(t, dir)
+	must(t, os.RemoveAll(dir))
+	write(t, d, 1, "a=1")
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
+		t.Errorf("%v, %v; want the mode 0700", info, err)
+	}
 }
 
 func TestRepairReplacesAForeignLink(t *testing.T) {

@@ -220,7 +220,7 @@ func (r *treeReader) read(name string, _ fs.FileInfo) error {
 }
 
 // readFile reads at most one byte more than the limit.
-func readFile(root *os.Root, name string, limit int) ([]byte, error) {
+func readFile(root rootDir, name string, limit int) ([]byte, error) {
 	f, err := root.Open(name)
 	if err != nil {
 		return nil, err

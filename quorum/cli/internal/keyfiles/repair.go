@@ -34,7 +34,7 @@ func (d *Dir) compareAndRestore() (repaired bool, err error) {
 		return false, err
 	}
 	wanted, intact := d.current.files, d.current.intactFiles()
-	if target, _ := d.root.Readlink(dataLink); target == d.current.name && len(intact) == len(wanted) {
+	if d.isLinked() && len(intact) == len(wanted) {
 		return d.tidy(nil)
 	}
 	d.spare = nil // it shares the edited files

@@ -1,6 +1,7 @@
 package keyfiles
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -40,13 +41,16 @@ func leadsTo(name string, file fs.FileInfo) bool {
 	return err == nil && os.SameFile(found, file)
 }
 
+// Takeovers returns how often the Dir has taken over a directory that had replaced its own.
+func (d *Dir) Takeovers() int { return d.takeovers }
+
 // takeOver opens the name as a new process would, so it trusts no file of a copy and refuses a
 // foreign directory, and writes the files there. After a failure that has changed no file, the Dir
 // is still Replaced, and knows which files it should have. A success always counts as a change,
 // because a program may have found other files meanwhile.
 func (d *Dir) takeOver(files []File, origin Origin) (changed bool, err error) {
 	d.unlock() // a copy made of hard links has the same lock file
-	next, err := Open(d.root.Name())
+	next, err := d.reopen(origin.Prefix)
 	if err != nil {
 		return false, err
 	}
@@ -61,5 +65,32 @@ func (d *Dir) takeOver(files []File, origin Origin) (changed bool, err error) {
 	d.current, d.spare = next.current, next.spare
 	d.origin, d.knowsPrefix = next.origin, next.knowsPrefix
 	d.identity.Store(next.identity.Load())
+	d.takeovers++
 	return true, err
+}
+
+// reopen opens and locks what has the name now, unless that has the files of another prefix.
+func (d *Dir) reopen(prefix string) (*Dir, error) {
+	mode := fs.FileMode(0o755)
+	if info, err := d.root.Stat("."); err == nil {
+		mode = info.Mode().Perm() // a deleted directory must not return with more permissions
+	}
+	next, err := d.openUnlocked(d.root.Name(), mode)
+	if err != nil {
+		return nil, err
+	}
+
+	next.loadOrigin()
+	if !next.HasOtherPrefix(prefix) { // even a brief lock could keep that prefix's process from starting
+		err = next.load()
+	}
+	if next.HasOtherPrefix(prefix) {
+		err = fmt.Errorf("it now has the files of the prefix %q: "+
+			"make the path lead to the directory of %q again, or to an empty one", next.origin.Prefix, prefix)
+	}
+	if err != nil {
+		next.Close()
+		return nil, fmt.Errorf("%s: %w", d.root.Name(), err)
+	}
+	return next, nil
 }

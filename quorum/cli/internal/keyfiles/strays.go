@@ -6,34 +6,45 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"path"
-	"path/filepath"
+	"strings"
 )
 
 // A stray is a file or directory that another program has created, such as Python's __pycache__. A Dir never deletes one.
 // A stray at the top stays where it is. One in a folder is inside a version, and moves to the next version. A stray whose
-// name a key needs, or that cannot be moved, is set aside under a name that starts with strayPrefix. The exception is a
-// version that a killed process has replaced: the next process removes it whole, with any stray that was not moved yet.
+// name a key needs, or that cannot be moved, is set aside under a name that starts with strayPrefix.
 
 // moveStrays moves the strays of a replaced version into the current one, and reports whether it could move all of them.
 func (d *Dir) moveStrays(replaced *version) bool {
 	all := true
-	for _, name := range replaced.strays(".", Directories(maps.Keys(replaced.files))) {
-		target := path.Join(d.current.name, name)
-		_, err := d.root.Lstat(target)
-		free := errors.Is(err, fs.ErrNotExist)
-		if !free || d.root.Rename(path.Join(replaced.name, name), target) != nil {
+	for _, name := range replaced.strays() {
+		if !d.moveStray(replaced, name) {
 			all = false
 		}
 	}
 	return all
 }
 
-// strays returns the entries below a directory of the version that are neither its files nor its directories.
-func (v *version) strays(dir string, directories map[string]bool) []string {
+func (d *Dir) moveStray(from *version, name string) (moved bool) {
+	if !d.Written() || d.Has(name) { // it would pass for an edit of that key's file
+		return false
+	}
+	target := path.Join(d.current.name, name)
+	return d.isFree(target) && d.root.Rename(path.Join(from.name, name), target) == nil
+}
+
+// isFree reports whether a name is known not to exist.
+func (d *Dir) isFree(name string) bool {
+	_, err := d.root.Lstat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// strays returns the entries of the version that are neither its files nor its directories.
+func (v *version) strays() []string { return v.straysBelow(".", Directories(maps.Keys(v.files))) }
+
+func (v *version) straysBelow(dir string, directories map[string]bool) []string {
 	var found []string
-	entries, _ := os.ReadDir(filepath.Join(v.root.Name(), v.name, dir)) // a missing directory has no strays
+	entries, _ := v.entries(dir) // a missing directory has no strays
 	for _, e := range entries {
 		name := path.Join(dir, e.Name())
 		_, isFile := v.files[name]
@@ -41,7 +52,7 @@ func (v *version) strays(dir string, directories map[string]bool) []string {
 		ownDirectory := directories[name] && e.IsDir()
 		switch {
 		case ownDirectory:
-			found = append(found, v.strays(name, directories)...)
+			found = append(found, v.straysBelow(name, directories)...)
 		case !ownFile:
 			found = append(found, name)
 		}
@@ -54,10 +65,24 @@ func (d *Dir) setAside(name string) error {
 	return d.root.Rename(name, fmt.Sprint(strayPrefix, rand.Uint64()))
 }
 
-// setAsideVersion removes the own files of a version, and sets the rest aside.
-func (d *Dir) setAsideVersion(v *version) error {
-	for name := range v.files {
-		_ = d.root.Remove(path.Join(v.name, name)) // it may be gone, or a stray directory may have its name
+// setAsideForNewKeys frees the top-level names of the files that the current version lacks. Once
+// ..data has such a file, the next process would take a stray of that name for an edit.
+func (d *Dir) setAsideForNewKeys(wanted contents) error {
+	var known contents
+	if d.current != nil {
+		known = d.current.files
 	}
-	return d.setAside(v.name)
+
+	for name := range wanted {
+		if _, exists := known[name]; exists || strings.Contains(name, "/") {
+			continue
+		}
+		if info, err := d.root.Lstat(name); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if err := d.setAside(name); err != nil {
+			return err
+		}
+	}
+	return nil
 }

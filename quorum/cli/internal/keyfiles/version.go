@@ -17,12 +17,12 @@ import (
 // version is a directory with one state of the files. After an error of a method its content is unknown, and it must be
 // removed.
 type version struct {
-	root  *os.Root
+	root  rootDir
 	name  string
 	files contents
 	// damaged is set if the files on disk differ from those that were written. Only their paths are then known.
 	damaged bool
-	// unlisted is set if not even the paths are known, so that strays cannot be told from outdated files.
+	// unlisted is set if some paths may be unknown, so that strays cannot be told from outdated files.
 	unlisted bool
 	// intactSum is the Dir.metadataSum with which Repair last found nothing to do, or 0.
 	intactSum uint64
@@ -74,26 +74,44 @@ func (c contents) topNames() map[string]bool {
 }
 
 // loadVersion reads the version that an earlier process has published.
-func loadVersion(root *os.Root, name string) *version {
-	v := &version{root: root, name: name, files: contents{}}
-	text, _ := root.ReadFile(name + listSuffix)
-	if list, complete := strings.CutSuffix(string(text), name); complete {
-		for file := range strings.Lines(list) {
-			file = strings.TrimSuffix(file, "\n")
-			v.files[file], _ = v.readOwn(file, MaxBytes) // the checksum reveals a failure
-		}
-	} else { // 0.4.0 wrote no list, and a power failure can cut it off
-		v.unlisted = true
-		tree, _ := walkSource(Source{Dir: filepath.Join(root.Name(), name)}, Selection{Include: Globs{"*"}}, (*treeReader).read)
-		v.files = contentsOf(tree.Files)
+func loadVersion(root rootDir, name string) *version {
+	v := &version{root: root, name: name}
+	v.loadList(name)
+	for file := range v.files {
+		v.files[file], _ = v.readOwn(file, MaxBytes) // the checksum reveals a failure
 	}
 	v.damaged = !strings.HasSuffix(name, checksum(v.files.sorted()))
 	return v
 }
 
+// loadList sets the paths of the files to those in the list of a version. 0.4.0 wrote no list, and
+// a power failure can cut it off. The checksum may then still prove that there are no strays.
+func (v *version) loadList(listedBy string) {
+	var text []byte
+	if listedBy != "" {
+		text, _ = v.root.ReadFile(listedBy + listSuffix)
+	}
+	lines := strings.Split(string(text), "\n")
+	paths, end := lines[:len(lines)-1], lines[len(lines)-1]
+	v.files = make(contents, len(paths))
+	for _, name := range paths {
+		v.files[name] = nil
+	}
+	v.unlisted = end == "" || end != listedBy
+	if !v.unlisted {
+		return
+	}
+
+	source := Source{Dir: filepath.Join(v.root.Name(), v.name)}
+	tree, _ := walkSource(source, Selection{Include: Globs{"*"}}, (*treeReader).read)
+	if found := contentsOf(tree.Files); strings.HasSuffix(listedBy, checksum(found.sorted())) {
+		v.files = found
+	}
+}
+
 // storeList records the paths of a version, by which a later process tells its files from strays. The version's name
 // marks the end.
-func storeList(root *os.Root, name string, files []File) error {
+func storeList(root rootDir, name string, files []File) error {
 	var list []byte
 	for _, f := range files {
 		list = append(list, f.Path...)
@@ -102,14 +120,21 @@ func storeList(root *os.Root, name string, files []File) error {
 	return createFile(root, name+listSuffix, append(list, name...))
 }
 
-func newVersion(root *os.Root, name string) (*version, error) {
+func newVersion(root rootDir, name string) (*version, error) {
 	return &version{root: root, name: name, files: contents{}}, makeDirectory(root, name)
 }
 
 func (v *version) rename(name string) error {
-	old := v.name
+	if err := v.root.Rename(v.name, name); err != nil {
+		return err
+	}
 	v.name = name
-	return v.root.Rename(old, name)
+	return nil
+}
+
+// entries lists a directory of the version by its name, because an os.Root would also stat each entry.
+func (v *version) entries(dir string) ([]fs.DirEntry, error) {
+	return os.ReadDir(filepath.Join(v.root.Name(), v.name, dir))
 }
 
 // strip removes the files that differ from the wanted ones, and the directories that become empty.
@@ -118,10 +143,10 @@ func (v *version) strip(wanted contents) error {
 		if wanted.has(name, data) {
 			continue
 		}
-		delete(v.files, name)
 		if err := v.root.Remove(path.Join(v.name, name)); err != nil {
 			return err
 		}
+		delete(v.files, name)
 		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 			if v.root.Remove(path.Join(v.name, dir)) != nil {
 				break // it is not empty
@@ -131,12 +156,9 @@ func (v *version) strip(wanted contents) error {
 	return nil
 }
 
-// fill makes the version hold exactly the wanted files. It links those that the source has, which needs no space and keeps
+// fill adds the wanted files that the version lacks. It links those that the source has, which needs no space and keeps
 // a watch on the file valid. The source may be nil.
 func (v *version) fill(wanted contents, source *version) error {
-	if err := v.strip(wanted); err != nil {
-		return err
-	}
 	directories := map[string]bool{".": true}
 	for name, data := range wanted {
 		if _, exists := v.files[name]; exists {
@@ -174,7 +196,7 @@ func (v *version) makeParents(name string, made map[string]bool) error {
 }
 
 // makeDirectory creates a directory that all users can read. Like the kubelet, it ignores the umask.
-func makeDirectory(root *os.Root, name string) error {
+func makeDirectory(root rootDir, name string) error {
 	if err := root.Mkdir(name, 0o755); err != nil {
 		return err
 	}
@@ -182,7 +204,7 @@ func makeDirectory(root *os.Root, name string) error {
 }
 
 // createFile creates a file that all users can read. It never writes to an existing file, which another version may share.
-func createFile(root *os.Root, name string, data []byte) error {
+func createFile(root rootDir, name string, data []byte) error {
 	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
