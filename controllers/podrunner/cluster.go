@@ -12,9 +12,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// This file simulates two controllers that envtest does not run: the disruption controller and the volume binder.
+// This file simulates controllers that envtest does not run: the disruption controller, the volume
+// binder and the provider of load balancers.
 
 // evictionTimeout is how long an evicted pod counts as disrupted if its deletion is never observed.
 // The real disruption controller waits two minutes.
@@ -28,6 +31,9 @@ func (r *Runner) reconcileBudget(ctx context.Context, req ctrl.Request) (ctrl.Re
 	var pdb policyv1.PodDisruptionBudget
 	if err := r.client.Get(ctx, req.NamespacedName, &pdb); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	if pdb.Spec.MinAvailable == nil { // not one of the operator's
+		return ctrl.Result{}, nil
 	}
 	selector, err := metav1.LabelSelectorAsSelector(pdb.Spec.Selector)
 	if err != nil {
@@ -165,4 +171,23 @@ func (r *Runner) releaseClaim(ctx context.Context, pvc *corev1.PersistentVolumeC
 	}
 	pvc.Finalizers = kept
 	return ctrl.Result{}, client.IgnoreNotFound(r.client.Update(ctx, pvc))
+}
+
+// reconcileLoadBalancer gives a load balancer the name of its Service as its address, which Dial resolves.
+func (r *Runner) reconcileLoadBalancer(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	var svc corev1.Service
+	if err := r.client.Get(ctx, req.NamespacedName, &svc); err != nil {
+		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	pending := svc.Spec.Type == corev1.ServiceTypeLoadBalancer && len(svc.Status.LoadBalancer.Ingress) == 0
+	if !pending || svc.Labels[v1alpha1.LabelQuorum] == "" {
+		return ctrl.Result{}, nil
+	}
+
+	svc.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{Hostname: svc.Name + "." + svc.Namespace + ".svc"}}
+	err := r.client.Status().Update(ctx, &svc)
+	if apierrors.IsConflict(err) {
+		return ctrl.Result{RequeueAfter: conflictDelay}, nil
+	}
+	return ctrl.Result{}, client.IgnoreNotFound(err)
 }

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,20 +21,35 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 )
 
+// mainContainer returns the only container that the node runs. A webhook may have put a sidecar before it.
+func mainContainer(obj *corev1.Pod) corev1.Container {
+	i := slices.IndexFunc(obj.Spec.Containers, func(c corev1.Container) bool { return c.Name == "quorum" })
+	return obj.Spec.Containers[max(i, 0)]
+}
+
 // runContainer runs the container once, and reports its readiness while it runs.
 func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*corev1.ContainerStateTerminated, error) {
-	spec := p.obj.Spec.Containers[0]
+	spec := mainContainer(p.obj)
 	if err := p.pull(ctx, spec.Image); err != nil {
 		return nil, err
 	}
 	if err := root.reset(); err != nil {
 		return nil, err
 	}
-	env := p.environment(spec)
+	env := p.environment(ctx, spec)
 	args := slices.Concat(spec.Command, spec.Args)
 	for i := range args {
 		args[i] = expand(args[i], env)
 	}
+	if len(args) == 0 {
+		return nil, fmt.Errorf("container %s has no command, and the node runs no images", spec.Name)
+	}
+	logs, err := p.runner.logs(p.key)
+	if err != nil {
+		return nil, err
+	}
+	defer logs.Close()
+
 	stderr := &tail{max: 2048}
 	kill := make(chan struct{})
 	killOnce := sync.OnceFunc(func() { close(kill) })
@@ -51,8 +66,6 @@ func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*
 		case <-ended:
 		}
 	}()
-	logs := p.runner.logs(p.key)
-	defer logs.Close()
 
 	program := cli.Env{
 		Args:      args[1:],
@@ -67,7 +80,7 @@ func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*
 	}
 	done := make(chan int, 1)
 	go func() { done <- p.runner.options.Run(ctx, program) }()
-	err := p.setStatus(ctx, func(s *corev1.PodStatus) {
+	err = p.setStatus(ctx, func(s *corev1.PodStatus) {
 		s.Phase = corev1.PodRunning
 		c := &s.ContainerStatuses[0]
 		c.RestartCount = restarts
@@ -148,14 +161,9 @@ func (p *pod) readiness(spec corev1.Container) func(context.Context) bool {
 		return func(context.Context) bool { return true }
 	}
 	get := spec.ReadinessProbe.HTTPGet
-	port := get.Port.String()
-	for _, cp := range spec.Ports {
-		if cp.Name == port {
-			port = fmt.Sprint(cp.ContainerPort)
-		}
-	}
-	url := "http://" + net.JoinHostPort(p.addr.String(), port) + get.Path
-	c := &http.Client{Timeout: time.Second, Transport: &http.Transport{MaxIdleConns: 1, IdleConnTimeout: time.Second}}
+	url := "http://" + netip.AddrPortFrom(p.addr, containerPort(spec, get.Port)).String() + get.Path
+	transport := &http.Transport{DialContext: p.runner.Dial, MaxIdleConns: 1, IdleConnTimeout: time.Second}
+	c := &http.Client{Timeout: time.Second, Transport: transport}
 	return func(ctx context.Context) bool {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 		if err != nil {
@@ -169,49 +177,6 @@ func (p *pod) readiness(spec corev1.Container) func(context.Context) bool {
 		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16))
 		return resp.StatusCode >= 200 && resp.StatusCode < 400
 	}
-}
-
-// environment resolves the container's environment variables. A value may refer to an earlier variable
-// as $(NAME).
-func (p *pod) environment(spec corev1.Container) map[string]string {
-	env := map[string]string{"HOSTNAME": p.obj.Spec.Hostname}
-	for _, v := range spec.Env {
-		value := expand(v.Value, env)
-		if v.ValueFrom != nil && v.ValueFrom.FieldRef != nil {
-			value = p.field(v.ValueFrom.FieldRef.FieldPath)
-		}
-		env[v.Name] = value
-	}
-	return env
-}
-
-func (p *pod) field(path string) string {
-	switch path {
-	case "metadata.name":
-		return p.obj.Name
-	case "metadata.namespace":
-		return p.obj.Namespace
-	case "metadata.uid":
-		return string(p.obj.UID)
-	case "spec.nodeName":
-		return p.obj.Spec.NodeName
-	case "status.podIP":
-		return p.addr.String()
-	}
-	if key, ok := strings.CutPrefix(path, "metadata.labels['"); ok {
-		return p.obj.Labels[strings.TrimSuffix(key, "']")]
-	}
-	if key, ok := strings.CutPrefix(path, "metadata.annotations['"); ok {
-		return p.obj.Annotations[strings.TrimSuffix(key, "']")]
-	}
-	panic(fmt.Sprintf("podrunner: field %s of pod %s is not supported", path, p.key))
-}
-
-func expand(s string, env map[string]string) string {
-	for k, v := range env {
-		s = strings.ReplaceAll(s, "$("+k+")", v)
-	}
-	return s
 }
 
 // tail is a writer that keeps only the last bytes written to it.
@@ -243,14 +208,10 @@ func (r *Runner) Log(pod types.NamespacedName) ([]byte, error) {
 }
 
 // logs opens the file for a pod's standard error. Pods with the same name share a file.
-func (r *Runner) logs(pod types.NamespacedName) io.WriteCloser {
+func (r *Runner) logs(pod types.NamespacedName) (*os.File, error) {
 	dir := filepath.Join(r.options.Dir, "logs", pod.Namespace)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		panic(fmt.Sprintf("podrunner: %v", err))
+		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, pod.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		panic(fmt.Sprintf("podrunner: %v", err))
-	}
-	return f
+	return os.OpenFile(filepath.Join(dir, pod.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }

@@ -3,12 +3,10 @@ package podrunner
 import (
 	"context"
 	"os"
-	"path/filepath"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // downwardVolume exposes fields of the pod as files, and updates them until the pod stops.
@@ -20,11 +18,11 @@ func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.
 	items, written := source.DeepCopy().Items, map[string]string{}
 	write := func(obj *corev1.Pod) error {
 		for _, item := range items {
-			text := (&pod{key: p.key, addr: p.addr, obj: obj}).field(item.FieldRef.FieldPath)
+			text := p.field(obj, item.FieldRef)
 			if before, ok := written[item.Path]; ok && before == text {
 				continue
 			}
-			if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, item.Path), []byte(text)); err != nil {
+			if err := writeItem(dir, item.Path, text); err != nil {
 				return err
 			}
 			written[item.Path] = text
@@ -48,4 +46,35 @@ func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.
 		}
 	})
 	return dir, nil
+}
+
+// field returns a value of the downward API, or "" for one that is not simulated. ref is nil for a
+// container's resources.
+func (p *pod) field(obj *corev1.Pod, ref *corev1.ObjectFieldSelector) string {
+	if ref == nil {
+		return ""
+	}
+	switch ref.FieldPath {
+	case "metadata.name":
+		return obj.Name
+	case "metadata.namespace":
+		return obj.Namespace
+	case "metadata.uid":
+		return string(obj.UID)
+	case "spec.nodeName":
+		return obj.Spec.NodeName
+	case "spec.serviceAccountName":
+		return obj.Spec.ServiceAccountName
+	case "status.podIP", "status.podIPs":
+		return p.addr.String()
+	case "status.hostIP", "status.hostIPs":
+		return p.runner.network.gateway().String()
+	}
+	if key, ok := strings.CutPrefix(ref.FieldPath, "metadata.labels['"); ok {
+		return obj.Labels[strings.TrimSuffix(key, "']")]
+	}
+	if key, ok := strings.CutPrefix(ref.FieldPath, "metadata.annotations['"); ok {
+		return obj.Annotations[strings.TrimSuffix(key, "']")]
+	}
+	return ""
 }

@@ -84,7 +84,7 @@ func (r *Runner) RequireLabel(namespace string) {
 
 // dialer returns the function with which a pod's process opens connections.
 func (p *pod) dialer() func(context.Context, string, string) (net.Conn, error) {
-	dial := p.runner.network.dial(p.addr)
+	dial := p.runner.network.dial(p.key.Namespace, p.addr)
 	_, admitted := p.obj.Labels[policyLabel]
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if !admitted && p.runner.faults.has(policy, types.NamespacedName{Namespace: p.key.Namespace}) {

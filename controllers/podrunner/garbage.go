@@ -63,8 +63,12 @@ func (r *Runner) collectGarbageUntilDone(ctx context.Context) error {
 		case <-time.After(garbagePeriod):
 		}
 		found, err := findGarbage(ctx, r.client, metav1.NamespaceAll)
-		if len(found.unowned)+len(found.deleting) > 0 {
-			err = r.CollectGarbage(ctx, metav1.NamespaceAll)
+		namespaces := map[string]bool{}
+		for _, obj := range slices.Concat(found.unowned, found.deleting) {
+			namespaces[obj.Namespace] = true
+		}
+		for namespace := range namespaces {
+			err = errors.Join(err, r.CollectGarbage(ctx, namespace))
 		}
 		if err != nil && ctx.Err() == nil {
 			r.mgr.GetLogger().Error(err, "Garbage was not collected")

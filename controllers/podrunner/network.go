@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -23,6 +23,7 @@ type network struct {
 	subnet byte         // the second octet of all pod addresses: 127.<subnet>.0.0/16
 	lock   net.Listener // listens on lockPort, so that no other test process takes the subnet
 	stable bool         // a recreated pod gets its old address again
+	ports  ports
 
 	mu     sync.Mutex
 	next   uint16
@@ -43,6 +44,7 @@ func newNetwork(reader client.Reader, stable bool) (*network, error) {
 		return &network{
 			reader: reader, subnet: subnet, lock: lock, stable: stable, next: 1,
 			byName: map[types.NamespacedName]netip.Addr{},
+			ports:  ports{listeners: map[netip.AddrPort]*podListener{}},
 		}, nil
 	}
 	return nil, errors.New("no free /16 in 127.64.0.0 to 127.127.0.0 for the pods' addresses")
@@ -71,7 +73,7 @@ func (n *network) assign(pod types.NamespacedName) netip.Addr {
 // address.
 func (n *network) listen(pod *corev1.Pod, own netip.Addr) func(context.Context, string, string) (net.Listener, error) {
 	return func(ctx context.Context, netw, addr string) (net.Listener, error) {
-		host, port, err := net.SplitHostPort(addr)
+		host, port, err := splitHostPort(addr)
 		if err != nil {
 			return nil, err
 		}
@@ -81,27 +83,26 @@ func (n *network) listen(pod *corev1.Pod, own netip.Addr) func(context.Context, 
 		default:
 			return nil, fmt.Errorf("listen on %s: pod %s has only the address %s", addr, pod.Name, own)
 		}
-		var lc net.ListenConfig
-		return lc.Listen(ctx, netw, net.JoinHostPort(own.String(), port))
+		return n.ports.listen(ctx, netw, netip.AddrPortFrom(own, port))
 	}
 }
 
 // dial connects from a pod. The connection carries the pod's own address as its
 // source, as a real one would.
-func (n *network) dial(own netip.Addr) func(context.Context, string, string) (net.Conn, error) {
+func (n *network) dial(namespace string, own netip.Addr) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, netw, addr string) (net.Conn, error) {
-		host, port, err := net.SplitHostPort(addr)
+		host, port, err := splitHostPort(addr)
 		if err != nil {
 			return nil, err
 		}
-		addrs, err := n.resolve(ctx, host)
+		addrs, err := n.resolve(ctx, namespace, host, port)
 		if err != nil {
 			return nil, err
 		}
 		d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(own, 0))}
 		var errs []error
 		for _, a := range addrs {
-			conn, err := d.DialContext(ctx, netw, net.JoinHostPort(a.String(), port))
+			conn, err := n.connect(ctx, &d, netw, a)
 			if err == nil {
 				return conn, nil
 			}
@@ -111,52 +112,23 @@ func (n *network) dial(own netip.Addr) func(context.Context, string, string) (ne
 	}
 }
 
-// resolve simulates the cluster's DNS. <service>.<namespace>.svc resolves to the Service's endpoints,
-// and <hostname>.<service>.<namespace>.svc to one pod. Pods that are not ready are included only if
-// the Service publishes them.
-func (n *network) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
-	if addr, err := netip.ParseAddr(host); err == nil {
-		return []netip.Addr{addr}, nil
+func (n *network) connect(ctx context.Context, d *net.Dialer, netw string, to netip.AddrPort) (net.Conn, error) {
+	if isPod := netip.PrefixFrom(n.gateway(), 16).Contains(to.Addr()) && to.Addr() != n.gateway(); isPod {
+		return n.ports.dial(ctx, d, netw, to)
 	}
-	notFound := &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
-	name, ok := strings.CutSuffix(strings.TrimSuffix(strings.TrimSuffix(host, "."), ".cluster.local"), ".svc")
-	if !ok {
-		return nil, notFound
+	return d.DialContext(ctx, netw, to.String())
+}
+
+func splitHostPort(address string) (host string, port uint16, err error) {
+	host, digits, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", 0, err
 	}
-	labels := strings.Split(name, ".")
-	hostname := ""
-	switch len(labels) {
-	case 2:
-	case 3:
-		hostname, labels = labels[0], labels[1:]
-	default:
-		return nil, notFound
+	number, err := strconv.ParseUint(digits, 10, 16)
+	if err != nil {
+		return "", 0, &net.AddrError{Err: "invalid port", Addr: address}
 	}
-	namespace := labels[1]
-	var svc corev1.Service
-	if err := n.reader.Get(ctx, client.ObjectKey{Namespace: namespace, Name: labels[0]}, &svc); err != nil {
-		return nil, notFound
-	}
-	var pods corev1.PodList
-	if err := n.reader.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels(svc.Spec.Selector)); err != nil {
-		return nil, err
-	}
-	var addrs []netip.Addr
-	for _, p := range pods.Items {
-		addr, err := netip.ParseAddr(p.Status.PodIP)
-		switch {
-		case err != nil, finished(&p):
-		case hostname != "" && (p.Spec.Hostname != hostname || p.Spec.Subdomain != svc.Name):
-		case !svc.Spec.PublishNotReadyAddresses && !ready(&p):
-		default:
-			addrs = append(addrs, addr)
-		}
-	}
-	if len(addrs) == 0 {
-		return nil, notFound
-	}
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs, nil
+	return host, uint16(number), nil
 }
 
 func finished(p *corev1.Pod) bool {

@@ -25,6 +25,9 @@ const (
 	apiTimeout       = 10 * time.Second
 )
 
+// ReasonCannotStart is the waiting reason of a container that the node has given up.
+const ReasonCannotStart = "CreateContainerError"
+
 // pod is a pod on the node, from its start until its process exits.
 type pod struct {
 	runner *Runner
@@ -102,6 +105,10 @@ func (p *pod) run(ctx context.Context) {
 	}
 	if err != nil && ctx.Err() == nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		logger.Error(err, "Pod was given up")
+		_ = p.setStatus(ctx, func(s *corev1.PodStatus) {
+			waiting := &corev1.ContainerStateWaiting{Reason: ReasonCannotStart, Message: err.Error()}
+			s.ContainerStatuses[0].State = corev1.ContainerState{Waiting: waiting}
+		})
 	}
 }
 
@@ -143,7 +150,7 @@ func (p *pod) setStatus(ctx context.Context, change func(*corev1.PodStatus)) err
 	next := p.obj.DeepCopy()
 	s := &next.Status
 	if len(s.ContainerStatuses) == 0 {
-		spec := p.obj.Spec.Containers[0]
+		spec := mainContainer(p.obj)
 		s.ContainerStatuses = []corev1.ContainerStatus{{
 			Name: spec.Name, Image: spec.Image, ImageID: spec.Image,
 			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}},

@@ -43,6 +43,10 @@ type Options struct {
 	Namespaces func(string) bool
 	// CollectGarbage runs the garbage collector in all namespaces, all the time.
 	CollectGarbage bool
+	// LoadBalancers gives the quorums' Services of that type an address.
+	LoadBalancers bool
+	// OptionalVolumes mounts an empty directory if the source of a volume from a podTemplate is missing.
+	OptionalVolumes bool
 	// Run stands in for the image's program. Nil means cli.Run.
 	Run func(context.Context, cli.Env) int
 }
@@ -98,6 +102,13 @@ func New(o Options) (*Runner, error) {
 		}
 	}
 	mine := predicate.NewPredicateFuncs(func(obj client.Object) bool { return o.Namespaces(obj.GetNamespace()) })
+	if o.LoadBalancers {
+		err := ctrl.NewControllerManagedBy(mgr).Named("loadbalancers").For(&corev1.Service{}).WithEventFilter(mine).
+			Complete(reconcile.Func(r.reconcileLoadBalancer))
+		if err != nil {
+			return nil, err
+		}
+	}
 	return r, errors.Join(
 		ctrl.NewControllerManagedBy(mgr).Named("kubelet").For(&corev1.Pod{}).WithEventFilter(mine).
 			Complete(reconcile.Func(r.reconcilePod)),
@@ -127,9 +138,9 @@ func (r *Runner) Start(ctx context.Context) error {
 }
 
 // Dial connects like a client inside the cluster, such as a test's producer. It resolves the names of
-// pods and Services.
+// pods and Services as a pod in the namespace default would.
 func (r *Runner) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	return r.network.dial(r.network.gateway())(ctx, network, address)
+	return r.network.dial(metav1.NamespaceDefault, r.network.gateway())(ctx, network, address)
 }
 
 func (r *Runner) budgetsOf(ctx context.Context, pod client.Object) []reconcile.Request {
@@ -160,7 +171,7 @@ func (r *Runner) reconcilePod(ctx context.Context, req ctrl.Request) (ctrl.Resul
 	case obj.Labels[v1alpha1.LabelQuorum] == "": // not one of the operator's pods
 	case obj.DeletionTimestamp != nil && (p == nil || p.stop(time.Duration(*obj.DeletionGracePeriodSeconds)*time.Second)):
 		return ctrl.Result{}, r.remove(ctx, &obj)
-	case obj.DeletionTimestamp != nil, p != nil, finished(&obj):
+	case obj.DeletionTimestamp != nil, p != nil, finished(&obj), len(obj.Spec.SchedulingGates) > 0:
 	case obj.Spec.NodeName == "":
 		return ctrl.Result{}, r.bind(ctx, &obj)
 	default:

@@ -47,14 +47,9 @@ func (f *rootFS) terminationMessage() string {
 	return strings.TrimSpace(string(b))
 }
 
-// mount builds the container's file system. Like the kubelet, it waits for missing PVCs and
-// ConfigMaps.
+// mount builds the container's file system.
 func (p *pod) mount(ctx context.Context) (*rootFS, error) {
-	if len(p.obj.Spec.Containers) != 1 || len(p.obj.Spec.InitContainers) != 0 {
-		return nil, fmt.Errorf("pod %s has %d containers and %d init containers: only one container is supported",
-			p.key, len(p.obj.Spec.Containers), len(p.obj.Spec.InitContainers))
-	}
-	container := p.obj.Spec.Containers[0]
+	container := mainContainer(p.obj)
 	if err := os.MkdirAll(p.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -64,11 +59,18 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 	}
 	table := map[string]string{container.TerminationMessagePath: root.terminationLog}
 	var readOnly []string
+	dirs := map[string]string{} // by volume, which may have several mounts
 	for _, m := range container.VolumeMounts {
-		dir, err := p.volume(ctx, m.Name)
-		if err != nil {
-			return nil, fmt.Errorf("mount volume %s of pod %s: %w", m.Name, p.key, err)
+		dir, prepared := dirs[m.Name]
+		if !prepared {
+			var err error
+			if dir, err = p.volume(ctx, m.Name); err != nil {
+				return nil, fmt.Errorf("mount spec.volumes[%s]: %w", m.Name, err)
+			}
+			dirs[m.Name] = dir
 		}
+
+		m.MountPath = filepath.Join("/", m.MountPath)
 		table[m.MountPath] = filepath.Join(dir, m.SubPath)
 		if _, err := os.Stat(table[m.MountPath]); err != nil { // an emptyDir or a new subPath has no directory yet
 			if err := os.MkdirAll(table[m.MountPath], 0o700); err != nil {
@@ -80,7 +82,7 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 		}
 	}
 	root.FS = vfs.WithFaults(vfs.Mount(vfs.OS, table), func(c vfs.Call) error {
-		if c.Op.Writes() && slices.ContainsFunc(readOnly, func(dir string) bool { return strings.HasPrefix(c.Path, dir) }) {
+		if c.Op.Writes() && slices.ContainsFunc(readOnly, func(dir string) bool { return strings.HasPrefix(c.Path+"/", dir+"/") }) {
 			return syscall.EROFS
 		}
 		return nil
@@ -88,27 +90,28 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 	return root, nil
 }
 
-// volume returns the directory that backs one of the pod's volumes.
+// volume returns the directory that backs one of the pod's volumes. Like the kubelet, it waits for
+// a missing source. A volume of a kind that is not simulated is empty.
 func (p *pod) volume(ctx context.Context, name string) (string, error) {
-	for i := range p.obj.Spec.Volumes {
-		v := &p.obj.Spec.Volumes[i]
-		switch {
-		case v.Name != name:
-		case v.DownwardAPI != nil:
-			return p.downwardVolume(ctx, name, v.DownwardAPI)
-		case v.PersistentVolumeClaim != nil:
-			return p.claimVolume(ctx, v.PersistentVolumeClaim.ClaimName)
-		case v.EmptyDir != nil:
-			return filepath.Join(p.dir, "empty", name), nil
-		case v.Secret != nil:
-			return p.secretVolume(ctx, name, v.Secret.SecretName)
-		case v.ConfigMap != nil:
-			return p.configVolume(ctx, name, v.ConfigMap)
-		default:
-			return "", fmt.Errorf("a volume of this kind is not supported: %v", v.VolumeSource)
-		}
+	i := slices.IndexFunc(p.obj.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == name })
+	if i < 0 {
+		return "", errors.New("no such volume")
 	}
-	return "", errors.New("no such volume")
+	ofOperator := name == "data" || name == "config" || strings.HasPrefix(name, "kraft-operator-")
+	required := ofOperator || !p.runner.options.OptionalVolumes
+	mounts := func(source string, obj client.Object) bool { return required || p.find(ctx, source, obj) }
+
+	switch v := &p.obj.Spec.Volumes[i]; {
+	case v.DownwardAPI != nil:
+		return p.downwardVolume(ctx, name, v.DownwardAPI)
+	case v.PersistentVolumeClaim != nil && mounts(v.PersistentVolumeClaim.ClaimName, &corev1.PersistentVolumeClaim{}):
+		return p.claimVolume(ctx, v.PersistentVolumeClaim.ClaimName)
+	case v.Secret != nil && mounts(v.Secret.SecretName, &corev1.Secret{}):
+		return p.secretVolume(ctx, name, v.Secret.SecretName)
+	case v.ConfigMap != nil && mounts(v.ConfigMap.Name, &corev1.ConfigMap{}):
+		return p.configVolume(ctx, name, v.ConfigMap)
+	}
+	return filepath.Join(p.dir, "empty", name), nil
 }
 
 func (p *pod) claimVolume(ctx context.Context, name string) (string, error) {
@@ -150,11 +153,23 @@ func (p *pod) configVolume(ctx context.Context, volume string, source *corev1.Co
 		}
 	}
 	for key, file := range names {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(cm.Data[key]), 0o600); err != nil {
+		if err := writeItem(dir, file, cm.Data[key]); err != nil {
 			return "", err
 		}
 	}
 	return dir, nil
+}
+
+// writeItem atomically replaces a file of a volume. Its path may have folders.
+func writeItem(dir, path, text string) error {
+	file, temp := filepath.Join(dir, path), filepath.Join(dir, "..item")
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(temp, []byte(text), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(temp, file)
 }
 
 // wait polls until the function ask returns true. It retries after API errors, because a real node
