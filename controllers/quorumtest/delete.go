@@ -21,6 +21,8 @@ import (
 // and in Ginkgo's DeferCleanup.
 func (c *Cluster) DeleteWithData(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 	t.Helper()
+	c.reportIfFailed(t, mq)
+
 	const timeout = 2 * time.Minute
 	left := "it"
 	// The context of the test has ended when its cleanups run.

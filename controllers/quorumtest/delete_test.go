@@ -20,7 +20,8 @@ import (
 )
 
 func TestADeletedQuorumCanBeCreatedAgain(t *testing.T) {
-	cluster := quorumtest.Start(t)
+	t.Parallel()
+	cluster := sharedCluster(t)
 	// start creates a quorum with one key.
 	start := func(t *testing.T, name string) *v1alpha1.MetadataQuorum {
 		t.Parallel()
@@ -113,7 +114,7 @@ func eventually(t *testing.T, what string, done func() bool) {
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

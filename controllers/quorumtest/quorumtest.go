@@ -19,6 +19,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ import (
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/envtest"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/podrunner"
@@ -42,6 +44,10 @@ type Cluster struct {
 	Config *rest.Config      // has administrator permissions
 	Client client.Client     // reads without a cache; its scheme is not shared with the operator
 	Node   *podrunner.Runner // only its Dial is stable
+	// WebhookInstallOptions has the host, port and certificate directory for the test's webhook server.
+	WebhookInstallOptions *envtest.WebhookInstallOptions
+
+	reported sync.Map // a set of reportKey
 }
 
 // Options add the resources of the controller under test to a cluster.
@@ -51,6 +57,9 @@ type Options struct {
 	CRDDirectoryPaths []string
 	// AddToScheme adds types to the scheme of Cluster.Client, which always has those of Kubernetes and of the operator.
 	AddToScheme []func(*runtime.Scheme) error
+	// WebhookInstallOptions installs admission webhooks, as in envtest. A conversion webhook needs no
+	// option: it is on if its CRD declares it, or if AddToScheme adds convertible types.
+	WebhookInstallOptions envtest.WebhookInstallOptions
 }
 
 // Start starts a cluster that stops when the test ends. It skips the test if KUBEBUILDER_ASSETS is not set. In Ginkgo, pass GinkgoTB().
@@ -62,7 +71,7 @@ func Start(t testing.TB) *Cluster {
 	return StartWith(t, Options{})
 }
 
-// StartWith is like [Start], with further CRDs and types.
+// StartWith is like [Start], with further CRDs, types and webhooks.
 func StartWith(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
@@ -71,20 +80,25 @@ func StartWith(t testing.TB, o Options) *Cluster {
 	ctrl.SetLogger(logr.Discard()) // it has no effect if the test has set a logger, and prevents a warning if not
 	c, err := embedded.Start(t.Context(), embedded.Options{
 		Dir: t.TempDir(), CRDs: o.CRDs, CRDDirectoryPaths: o.CRDDirectoryPaths, AddToScheme: o.AddToScheme,
+		WebhookInstallOptions: o.WebhookInstallOptions,
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Stop()) })
-	return &Cluster{Config: c.Config, Client: c.Client, Node: c.Node}
+
+	cluster := &Cluster{Config: c.Config, Client: c.Client, Node: c.Node, WebhookInstallOptions: &c.WebhookInstallOptions}
+	t.Cleanup(func() { cluster.reportAllIfFailed(t) })
+	return cluster
 }
 
-// Dial connects as a Pod in the cluster would. It resolves the names of Services and Pods, such as
-// orders-bootstrap.default.svc. Pass it to the client under test as its dialer.
+// Dial connects as a Pod in the namespace default would. It resolves the names of Services and Pods, such as
+// orders-bootstrap or orders-bootstrap.shop.svc. Pass it to the client under test as its dialer.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return embedded.Dial(ctx, c.Node, network, address)
 }
 
 // AwaitReady waits until a quorum exists and is ready with its newest spec, and reads it into mq. It needs only the name and
-// namespace of mq.
+// namespace of mq. If a field of the spec has kept the quorum from becoming ready for ten seconds, it fails the test and
+// names that field. A test that fails, also later, prints the quorum's conditions and the end of each member's log.
 func (c *Cluster) AwaitReady(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 	t.Helper()
 	c.await(t, mq, "is not ready", 2*time.Minute, func() bool { return ready(mq) })
@@ -95,14 +109,24 @@ func ready(mq *v1alpha1.MetadataQuorum) bool {
 	return current && meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionReady)
 }
 
-const pollPeriod = 100 * time.Millisecond
+const (
+	pollPeriod     = 100 * time.Millisecond
+	obstaclePeriod = time.Second
+)
 
-// await reads the quorum into mq until done returns true. At the timeout it fails the test with the problem.
+// await reads the quorum into mq until done returns true. At the timeout, or at a lasting obstacle, it
+// fails the test with the problem.
 func (c *Cluster) await(t testing.TB, mq *v1alpha1.MetadataQuorum, problem string, timeout time.Duration, done func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(timeout)
+	defer func() { // the cluster may belong to a parent test or a suite, and outlive the quorum
+		lastSeen := mq.DeepCopy()
+		t.Cleanup(func() { c.reportIfFailed(t, lastSeen) })
+	}()
+
+	ctx, deadline := t.Context(), time.Now().Add(timeout)
+	checkedAt, unobstructedAt := time.Now(), time.Now()
 	for {
-		err := c.Client.Get(t.Context(), client.ObjectKeyFromObject(mq), mq)
+		err := c.Client.Get(ctx, client.ObjectKeyFromObject(mq), mq)
 		must(t, client.IgnoreNotFound(err))
 		missing, late := apierrors.IsNotFound(err), time.Now().After(deadline)
 		switch {
@@ -111,7 +135,16 @@ func (c *Cluster) await(t testing.TB, mq *v1alpha1.MetadataQuorum, problem strin
 		case late && missing:
 			t.Fatalf("the MetadataQuorum %s does not exist in the namespace %s after %s", mq.Name, mq.Namespace, timeout)
 		case late:
-			t.Fatalf("%s %s after %s: %+v", mq.Name, problem, timeout, mq.Status.Conditions)
+			t.Fatalf("%s %s after %s", mq.Name, problem, timeout)
+		}
+
+		if time.Since(checkedAt) >= obstaclePeriod {
+			checkedAt = time.Now()
+			if obstacle := c.obstacle(ctx, mq); missing || obstacle == "" {
+				unobstructedAt = checkedAt
+			} else if checkedAt.Sub(unobstructedAt) >= obstacleGrace {
+				t.Fatalf("%s %s because of %s", mq.Name, problem, obstacle)
+			}
 		}
 		time.Sleep(pollPeriod)
 	}

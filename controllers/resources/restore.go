@@ -36,7 +36,7 @@ func RestoreWanted(mq *v1alpha1.MetadataQuorum) *plan.Restore {
 	}
 	_, location := restoreLocation(mq)
 	want := &plan.Restore{
-		Hash:     hashOf(location, restoreArgs(mq), ownLocation(mq), storeAccess(mq)),
+		Hash:     hashOf(location, restoreArgs(mq), OwnLocation(mq), storeAccess(mq)),
 		Specific: r.History != nil || r.ToTime != nil || r.ToOffset != nil,
 	}
 	var toTime time.Time
@@ -89,16 +89,16 @@ func RestorePod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod, 
 	args := slices.Concat([]string{"restore"}, locationOf(location).mount(pod), restoreArgs(mq), []string{
 		"--config=" + configDir + "/" + configFile, "--cluster-id=" + a.Cluster, "--directory-id=" + a.Initial[0].DirectoryID,
 	})
-	if own := ownLocation(mq); own != nil {
+	if own := OwnLocation(mq); own != nil {
 		args = append(args, podLocation{own, "backup-"}.mount(pod)...)
 	}
 	pod.Spec.Containers[0].Image, pod.Spec.Containers[0].Args = image, args
 	return pod
 }
 
-// ownLocation returns spec.backup's location if a restore from another one must list it, so that the new quorum reuses
+// OwnLocation returns spec.backup's location if a restore from another one must list it, so that the new quorum reuses
 // none of its offsets. It returns nil if the location needs another cloud identity, because a Pod has only one.
-func ownLocation(mq *v1alpha1.MetadataQuorum) *v1alpha1.BackupLocation {
+func OwnLocation(mq *v1alpha1.MetadataQuorum) *v1alpha1.BackupLocation {
 	from, backup := mq.Spec.Restore.From, mq.Spec.Backup
 	if from == nil || backup == nil || DescribeLocation(from) == DescribeLocation(&backup.BackupLocation) {
 		return nil

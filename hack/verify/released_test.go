@@ -222,7 +222,10 @@ func TestPageOfGoPackages(t *testing.T) {
 		}
 	}
 	var tests strings.Builder
-	for _, pattern := range []string{"quorum/cli/service_test.go", "controllers/quorumtest/*_test.go", "docs/examples/controller/*/*/*_test.go"} {
+	for _, pattern := range []string{
+		"quorum/cli/service_test.go", "controllers/quorumtest/*_test.go",
+		"hack/outside/testdata/*_test.go", "docs/examples/controller/*/*/*_test.go",
+	} {
 		files, _ := filepath.Glob(filepath.Join(root, pattern))
 		for _, file := range files {
 			text, err := os.ReadFile(file)

@@ -34,7 +34,8 @@ type Options struct {
 	CRDs              []*apiextensionsv1.CustomResourceDefinition
 	CRDDirectoryPaths []string
 	// AddToScheme adds types to the scheme of Cluster.Client, which the operator does not share.
-	AddToScheme []func(*runtime.Scheme) error
+	AddToScheme           []func(*runtime.Scheme) error
+	WebhookInstallOptions envtest.WebhookInstallOptions
 }
 
 // Cluster is a running API server, with the operator and a node.
@@ -43,6 +44,8 @@ type Cluster struct {
 	KubeConfig []byte       // the same, as a file for kubectl
 	Client     client.Client
 	Node       *podrunner.Runner
+	// WebhookInstallOptions says where the API server expects the webhook server.
+	WebhookInstallOptions envtest.WebhookInstallOptions
 
 	stops []func() error // in the order of the starts
 }
@@ -85,7 +88,7 @@ func (c *Cluster) start(ctx context.Context, o Options) (err error) {
 		return fmt.Errorf("add types to the client's scheme: %w", err)
 	}
 	server := &envtest.Environment{
-		CRDs: slices.Concat(crd.All(), o.CRDs), CRDDirectoryPaths: o.CRDDirectoryPaths, ErrorIfCRDPathMissing: true, Scheme: scheme,
+		CRDs: crd.All(), Scheme: scheme, WebhookInstallOptions: o.WebhookInstallOptions,
 		UseExistingCluster:      new(false),      // whatever USE_EXISTING_CLUSTER says: the node would take over a real cluster's Pods
 		ControlPlaneStopTimeout: 2 * time.Minute, // the API server waits up to a minute for open watches
 	}
@@ -98,10 +101,15 @@ func (c *Cluster) start(ctx context.Context, o Options) (err error) {
 	}
 	c.Config.QPS = -1
 	c.KubeConfig = server.KubeConfig
+	c.WebhookInstallOptions = server.WebhookInstallOptions
+	if err := c.installCRDs(o, clientScheme); err != nil {
+		return fmt.Errorf("install the CRDs: %w", err)
+	}
 	if c.Client, err = client.New(c.Config, client.Options{Scheme: clientScheme}); err != nil {
 		return err
 	}
-	if c.Node, err = podrunner.New(podrunner.Options{Config: c.Config, Dir: o.Dir, CollectGarbage: true}); err != nil {
+	node := podrunner.Options{Config: c.Config, Dir: o.Dir, CollectGarbage: true, LoadBalancers: true, OptionalVolumes: true}
+	if c.Node, err = podrunner.New(node); err != nil {
 		return fmt.Errorf("create the simulated node: %w", err)
 	}
 	c.runUntilStop(ctx, c.Node.Start)
@@ -114,7 +122,7 @@ func (c *Cluster) start(ctx context.Context, o Options) (err error) {
 	}
 	operator := &controllers.MetadataQuorumReconciler{
 		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
-		Admin: controllers.NewAdmin(nil), DefaultImage: "quorum.test/quorum:test", MaxPoll: 1500 * time.Millisecond,
+		Admin: controllers.NewAdmin(c.Node.Dial), DefaultImage: "quorum.test/quorum:test", MaxPoll: 1500 * time.Millisecond,
 	}
 	if err := operator.SetupWithManager(mgr); err != nil {
 		return fmt.Errorf("set up the operator: %w", err)

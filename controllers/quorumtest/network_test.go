@@ -1,0 +1,110 @@
+package quorumtest_test
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+func TestDialResolvesShortNames(t *testing.T) {
+	t.Parallel()
+	cluster := sharedCluster(t)
+	mq := oneVoter("short")
+	must(t, cluster.Client.Create(t.Context(), mq))
+	t.Cleanup(func() { cluster.DeleteWithData(t, mq) })
+	cluster.AwaitReady(t, mq)
+
+	for host, want := range map[string]bool{
+		"short-bootstrap":                            true,
+		"short-bootstrap.default":                    true,
+		"short-bootstrap.default.svc.cluster.local.": true,
+		"short-0.short-peers":                        true,
+		"short-0.short-peers.default":                true,
+		"short-1.short-peers":                        false,
+		"short-bootstrap.other":                      false,
+		"kubernetes":                                 false,
+	} {
+		conn, err := cluster.Dial(t.Context(), "tcp", host+":9092")
+		if err == nil {
+			conn.Close()
+		}
+		if (err == nil) != want {
+			t.Errorf("%s: %v; want a connection: %t", host, err, want)
+		}
+	}
+}
+
+func TestAClientConnectsWithTLSAndThroughALoadBalancer(t *testing.T) {
+	t.Parallel()
+	cluster := sharedCluster(t)
+	mq := create(t, parse(t, `spec: {security: {mode: TLS}, external: {type: LoadBalancer, port: 443}}`))
+	cluster.AwaitReady(t, mq)
+
+	// docs/go.md shows these lines.
+	var secret corev1.Secret
+	if err := cluster.Client.Get(t.Context(), types.NamespacedName{Namespace: mq.Namespace, Name: mq.Name + "-user-app"}, &secret); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(file, secret.Data["client.properties"], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Dial = cluster.Dial
+
+	put(t, c)
+	put(t, &client.Client{Dial: cluster.Dial, Security: c.Security, Bootstrap: []string{mq.Status.External.Bootstrap}})
+}
+
+// A listener on :8080 would disturb other tests on this machine, so this one takes the ports only on
+// the addresses of the next Pods. It must not run in parallel.
+func TestAQuorumRunsWhileAnotherProgramHasItsPorts(t *testing.T) {
+	cluster := sharedCluster(t)
+	addressOfFirstPod := func(namespace string) netip.Addr {
+		var pod corev1.Pod
+		must(t, cluster.Client.Get(t.Context(), types.NamespacedName{Namespace: namespace, Name: "orders-0"}, &pod))
+		return netip.MustParseAddr(pod.Status.PodIP)
+	}
+	earlier := create(t, oneVoter("orders"))
+	cluster.AwaitReady(t, earlier)
+	last := addressOfFirstPod(earlier.Namespace)
+	for range 20 {
+		last = last.Next()
+		for _, port := range []uint16{8080, 9091, 9092, 9093} {
+			other, err := net.Listen("tcp", netip.AddrPortFrom(last, port).String())
+			must(t, err)
+			t.Cleanup(func() { other.Close() })
+		}
+	}
+
+	mq := create(t, parse(t, `spec: {voters: {replicas: 3}}`))
+	cluster.KillLeader(t, mq)
+	put(t, &client.Client{Dial: cluster.Dial, Bootstrap: []string{mq.Status.Bootstrap}})
+	if address := addressOfFirstPod(mq.Namespace); last.Less(address) {
+		t.Errorf("the Pod has the address %s, whose ports were free", address)
+	}
+	if _, err := cluster.Dial(t.Context(), "tcp", last.String()+":9092"); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a connection to an address without a Pod: %v; it must not reach the other program", err)
+	}
+}
+
+func put(t *testing.T, c *client.Client) {
+	t.Helper()
+	table, err := c.OpenTable(t.Context(), nil, client.TableOptions{})
+	must(t, err)
+	defer table.Close()
+	_, err = table.Put(t.Context(), "key", []byte("value"))
+	must(t, err)
+}
