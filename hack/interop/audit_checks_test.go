@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
@@ -24,12 +27,13 @@ const (
 // audit runs clients against a quorum, and compares what they report with its log.
 type audit struct {
 	*auditedQuorum
-	servers      []string
-	log          *client.Log
-	applications []*application
-	streams      []*stream
-	background   sync.WaitGroup
-	mu           sync.Mutex // guards the contents of the applications and streams
+	servers       []string
+	log           *client.Log
+	applications  []*application
+	streams       []*stream
+	firstReturned *auditedMember // a voter
+	background    sync.WaitGroup
+	mu            sync.Mutex // guards the contents of the applications and streams
 }
 
 // startAudit starts a process for each library, with more environment variables. They have no clients yet.
@@ -63,7 +67,12 @@ func (a *audit) check(err error) {
 // written since. It ends the test if one of them is stuck.
 func (a *audit) settle(after string) {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.t.Context(), auditPatience)
+	a.settleWithin(auditPatience, after)
+}
+
+func (a *audit) settleWithin(patience time.Duration, after string) {
+	a.t.Helper()
+	ctx, cancel := context.WithTimeout(a.t.Context(), patience)
 	defer cancel()
 	offset, err := a.log.Append(ctx, fmt.Append(nil, "mark/", time.Now().UnixNano()), []byte("v"))
 	a.check(err)
@@ -88,11 +97,33 @@ func (a *audit) settle(after string) {
 	a.mu.Lock()
 	for _, s := range behind {
 		output := s.app.output[max(len(s.app.output)-15, 0):]
-		a.t.Errorf("%s is stuck %s after %s. The output of its process ends:\n%s", s, auditPatience, after, strings.Join(output, "\n"))
+		a.t.Errorf("%s is stuck %s after %s. The output of its process ends:\n%s", s, patience, after, strings.Join(output, "\n"))
 	}
 	a.mu.Unlock()
 	a.compareWithLog()
 	a.t.FailNow()
+}
+
+// checkMetadata checks that a plaintext quorum lists each member at its own address. Whether a
+// wrong address stops a client depends on that client's random choices.
+func (a *audit) checkMetadata() {
+	a.t.Helper()
+	if a.tls {
+		return
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(a.leader().advertised))
+	a.check(err)
+	defer c.Close()
+	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(a.t.Context(), c)
+	a.check(err)
+
+	for _, m := range slices.Concat(a.voters, a.observers) {
+		for _, b := range metadata.Brokers {
+			if got := fmt.Sprint(b.Host, ":", b.Port); int(b.NodeID) == m.id && got != m.advertised {
+				a.t.Errorf("the metadata lists member %d at %s, want %s", m.id, got, m.advertised)
+			}
+		}
+	}
 }
 
 // compareWithLog checks everything that the clients have reported so far, and returns it.

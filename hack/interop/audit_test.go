@@ -21,13 +21,14 @@ var (
 )
 
 // TestAudit is the short audit, with the current version of each library. Its outages are fixed.
-// The first is the one in which 0.9.0 lost writes of kafkajs, and 0.10.0 stopped kafka-python 2.
+// In the first, 0.9.0 loses writes of kafkajs. After the second, 0.10.0 stops kafka-python 2.
 func TestAudit(t *testing.T) {
 	libraries, binary := currentLibraries(t), auditedBinary(t)
 	inTurn(t, asking)
 	var table auditTable
 	auditPlan{outages: []outage{
-		{of: aFollower, clientsStart: true, handoffMeanwhile: true, leadsAfterwards: true},
+		{of: aFollower, clientsStart: true, handoffMeanwhile: true},
+		{of: aFollower, handoffAfterwards: true},
 		{of: anObserver, crash: true},
 		{of: theLeader, crash: true, brief: true},
 	}}.run(t, binary, libraries, &table)
@@ -95,8 +96,8 @@ type outage struct {
 	handoffMeanwhile bool
 	brief            bool // the member returns without waiting for the clients to recover
 
-	replaced        bool // an observer is removed, and a new one is added
-	leadsAfterwards bool // a voter gets the leadership when it has returned
+	replaced          bool // an observer is removed, and a new one is added
+	handoffAfterwards bool // to the first voter that has returned in this audit
 }
 
 type memberRole string
@@ -127,7 +128,7 @@ func drawPlan(r *rand.Rand) auditPlan {
 			o.applications = []activity{idle, paused}[r.IntN(2)]
 		}
 		o.replaced = o.of == anObserver && oneIn(2)
-		o.leadsAfterwards = o.of != anObserver && oneIn(2)
+		o.handoffAfterwards = o.of != anObserver && !oneIn(3)
 		p.outages = append(p.outages, o)
 	}
 	p.outages[r.IntN(len(p.outages))].clientsStart = true
@@ -148,7 +149,7 @@ func (p auditPlan) run(t *testing.T, binary program, libraries []library, table 
 		}
 	}
 	a.startCopies(observerRack)
-	a.settle("the start")
+	a.settleWithin(2*auditPatience, "the start") // all runtimes load at once
 
 	var orderly []interval
 	for _, o := range p.outages {
@@ -204,6 +205,8 @@ func (a *audit) inflict(o outage, groups []*stream) interval {
 	}
 	if !o.brief {
 		a.settle("the member's exit")
+		a.compareWithLog()
+		a.checkMetadata()
 	}
 	if o.handoffMeanwhile {
 		a.handOff(a.followers()[0])
@@ -217,8 +220,11 @@ func (a *audit) inflict(o outage, groups []*stream) interval {
 	} else {
 		a.start(m)
 	}
-	if o.leadsAfterwards {
-		a.handOff(m)
+	if a.firstReturned == nil && !m.observer {
+		a.firstReturned = m
+	}
+	if o.handoffAfterwards {
+		a.handOff(a.firstReturned)
 	}
 	a.settle("the member's return")
 	return interval{from: began, to: time.Now()}

@@ -58,7 +58,7 @@ func currentLibraries(t *testing.T) []library {
 		{name: "@platformatic/kafka", run: program{os.Getenv("CURRENT_NODE"), "clients/audit.js", "platformatic"}, reads: atLeaderUnlessFull, needsGroup: true},
 		{name: "aiokafka", run: pythonAudit("aiokafka", ""), reads: atLeaderUnlessFull},
 		// Each of its clients picks a member at random, and keeps that connection under the member's ID.
-		{name: "kafka-python 2", run: pythonAudit("kafka-python", os.Getenv("KAFKA_PYTHON_2")), copies: 3},
+		{name: "kafka-python 2", run: pythonAudit("kafka-python", os.Getenv("KAFKA_PYTHON_2")), copies: 4},
 		{name: "kafka-python 3", run: pythonAudit("kafka-python", ""), reads: inItsRack},
 		{name: "quorum/client", reads: atObservers},
 	}

@@ -58,7 +58,10 @@ func TestVersionsReturnToTheLeaderInAnUpgrade(t *testing.T) {
 	a := startAudit(startAuditedQuorum(t, old, deployment{names: true}), sticky)
 	a.addObserver()
 	a.addObserver()
-	a.startCopies(observerRack)
+	for _, app := range a.applications {
+		a.newStream(app, writing, "")
+		a.newStream(app, reading, observerRack)
+	}
 	a.expect("the start", placement{atObservers: len(sticky)})
 
 	a.binary = quorum()
