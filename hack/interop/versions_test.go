@@ -92,15 +92,19 @@ func TestVersionsOverflowFromAFullLeader(t *testing.T) {
 	a := startAudit(q, append(sticky, library{name: "kafka-go", run: program{goClients, "kafka-go"}}))
 	observer, kafkaGo := a.addObserver(), a.applications[len(sticky)]
 	for _, app := range a.applications[:len(sticky)] {
-		a.newStream(app, reading, "")
+		a.newStream(app, reading, observerRack)
+		if app.name == "aiokafka" { // without a rack it ignores redirects, and must keep its place
+			a.newStream(app, reading, "")
+		}
 	}
-	a.expect("the start", placement{atVoters: len(sticky)})
+	first := len(a.streams)
+	a.expect("the start", placement{atVoters: first})
 
 	for range capacity { // it can read only at the leader
 		a.newStream(kafkaGo, reading, "")
 		time.Sleep(50 * time.Millisecond)
 	}
-	a.expect("filling the leader", placement{atVoters: capacity, atObservers: len(sticky)})
+	a.expect("filling the leader", placement{atVoters: capacity + 1, atObservers: len(sticky)})
 
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 		a.stop(observer, signal)
@@ -108,11 +112,11 @@ func TestVersionsOverflowFromAFullLeader(t *testing.T) {
 		a.settle("the observer's return")
 	}
 
-	for _, s := range a.streams[len(sticky):] {
+	for _, s := range a.streams[first:] {
 		a.closeActiveClient(s)
 	}
-	a.streams = a.streams[:len(sticky)]
-	a.expect("emptying the leader", placement{atVoters: len(sticky)})
+	a.streams = a.streams[:first]
+	a.expect("emptying the leader", placement{atVoters: first})
 	a.stop(observer, syscall.SIGKILL)
 	a.settle("the loss of the observer")
 	a.compareWithLog()
@@ -129,13 +133,15 @@ type placement struct{ atVoters, atObservers int }
 func (a *audit) expect(after string, want placement) {
 	a.t.Helper()
 	time.Sleep(10 * time.Second) // a member counts a reader for six seconds after it has left
-	until(a.t, auditPatience, time.Second, func() string {
-		if got := (placement{atVoters: countReaders(a.voters), atObservers: countReaders(a.observers)}); got != want {
-			return fmt.Sprintf("the readers to be %+v after %s, not %+v", want, after, got)
-		}
-		return ""
-	})
-	a.settle(after)
+	var got placement
+	for deadline := time.Now().Add(auditPatience); got != want && time.Now().Before(deadline); time.Sleep(time.Second) {
+		got = placement{atVoters: countReaders(a.voters), atObservers: countReaders(a.observers)}
+	}
+
+	a.settle(after) // first, because it names the clients that are stuck
+	if got != want {
+		a.t.Fatalf("after %s the readers are %+v, want %+v", after, got, want)
+	}
 }
 
 func countReaders(members []*auditedMember) (n int) {

@@ -55,6 +55,7 @@ type reader struct {
 	served      bool
 	leaving     bool
 	yields      bool        // it is sticky, and can be moved to make room for another reader
+	cameBack    bool        // it is sticky, and has not followed its last redirect
 	redirected  bool        // the last Fetch was redirected
 	to          raft.NodeID // target of the last redirect
 	refreshed   bool        // the last Fetch was answered with the action Refresh
@@ -131,7 +132,7 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 	}
 	// A client whose offset has advanced has read at the target. kafkajs, for one, asks the leader again whenever
 	// its metadata expires.
-	followed := f.Stays || f.Offset > r.offset || now >= r.lastFetch.Add(returnWindow)
+	followed := f.Stays || f.Offset > r.offset || now >= r.lastFetch.Add(b.returnWindowFor(f))
 	d := Decision{To: raft.None, Returned: r.redirected && !followed && b.pool.index(r.to) >= 0}
 	switch {
 	case d.Returned:
@@ -153,6 +154,7 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r.standby = f.Standby
 	}
 	r.yields = f.Sticky && f.Movable && r.hold == 0
+	r.cameBack = f.Sticky && r.hold > 0
 	if f.Movable {
 		d.To = b.target(now, r, f)
 	}

@@ -87,3 +87,17 @@ func TestStickyReaderWithoutAnEpochLooksUpTheLeaderBeforeItIsRedirected(t *testi
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestOverflowThatComesBackToAFullLeaderIsNotRefused(t *testing.T) {
+	for after, want := range map[time.Duration]Action{time.Millisecond: Serve, 5 * time.Second: Redirect} {
+		w := newWorld(config.ReadAuto, 12)
+		w.addCopies(12, consumer{immovable: true})
+		w.run(time.Second)
+
+		b, f := w.balancers[leader], Fetch{Conn: 1, Sticky: true, Movable: true, Reaches: everywhere}
+		got := []Action{b.Route(w.now, f).Action, b.Route(w.now.Add(after), f).Action}
+		if diff := cmp.Diff([]Action{Redirect, want}, got); diff != "" {
+			t.Errorf("back after %s (-want +got):\n%s", after, diff)
+		}
+	}
+}
