@@ -1,6 +1,7 @@
 """Plays the scenario "audit" with a client in Python: audit.py CLIENT SERVERS TOPIC. See audit_clients_test.go."""
 import asyncio
 import importlib
+import logging
 import os
 import sys
 import threading
@@ -14,6 +15,7 @@ from common import pure, rdkafka, say
 
 library, _, topic = sys.argv[1:4]
 closed: set[str] = set()
+logging.basicConfig(level=logging.WARNING)
 
 
 def exists(variable: str) -> bool:
