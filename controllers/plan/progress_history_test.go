@@ -26,6 +26,12 @@ func TestProgressHistories(t *testing.T) {
 	t.Logf("%d histories with these stalls: %v", longHistories(), stalls)
 }
 
+func TestHistoryInWhichADrainEvictsAStartingJoiner(t *testing.T) {
+	if failure := playProgress(2059, func(*model) {}, map[Check]int{}); failure != "" {
+		t.Error(failure)
+	}
+}
+
 func TestPlantedBugsInProgressAreFound(t *testing.T) {
 	inStep := func(edit func(Observation, *Step)) func(*model) {
 		return func(m *model) {

@@ -197,7 +197,7 @@ func joinersWait(o Observation) Finding {
 	var cause string
 	for _, m := range joiners(o) {
 		names = append(names, o.podName(m.id))
-		if m.pod == nil {
+		if m.pod == nil || (m.pod.Terminating && !o.onLostNode(m.pod)) { // its next Pod gets the whole timeout
 			continue
 		}
 		_, why := o.notReadyCause(m.pod)
