@@ -88,7 +88,6 @@ func (n *Node) onOutcome(o Outcome) {
 	i := slices.IndexFunc(n.conns, func(c conn) bool { return c.correlation == o.Correlation })
 	if i < 0 || o.Correlation == 0 {
 		if r, ok := o.Response.(FetchResponse); ok {
-			n.learnAddressLate(o, r)
 			n.onLateFetch(r)
 		}
 		return
@@ -147,9 +146,6 @@ func (n *Node) forgetConns() {
 		overdue := n.cfg.ElectionTimeout / 2
 		if f, ok := c.request.(FetchRequest); ok {
 			overdue += f.MaxWait
-			if c.isBootstrap() {
-				n.abandonedSearch = *c
-			}
 		}
 		if c.correlation != 0 && n.now >= c.progressed.Add(overdue) {
 			n.missed(c)

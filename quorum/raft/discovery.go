@@ -88,16 +88,6 @@ func (n *Node) learnAddress(c *conn, o Outcome) {
 	}
 }
 
-// learnAddressLate records the address of a leader that has served an abandoned Fetch. Kafka does
-// not identify itself to a probe, so nothing else shows that a bootstrap server is that leader. Without
-// pre-vote, a follower could otherwise depose it again and again, just before this response.
-func (n *Node) learnAddressLate(o Outcome, r FetchResponse) {
-	answersSearch := o.Correlation != 0 && o.Correlation == n.abandonedSearch.correlation
-	if answersSearch && o.From == nil && r.succeeded() && r.Leader >= 0 {
-		n.found(r.Leader, &n.abandonedSearch, false)
-	}
-}
-
 // found records that member id has responded at the address of the conn on. If that is now the
 // member's best address, an election request in flight to another of its addresses will probably time
 // out, so found has it sent again. Other requests have their own retry timers.

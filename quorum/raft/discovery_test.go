@@ -137,38 +137,3 @@ func TestBootstrapNameIsOnlyAFallbackForAMember(t *testing.T) {
 		t.Errorf("then fetches from %+v, expected the bootstrap name", c.to)
 	}
 }
-
-// The leader advertises a silent address, and does not identify itself. The follower's timer expires
-// while its Fetch to a bootstrap server is in flight.
-func TestLateFetchResponseShowsWhereTheLeaderIs(t *testing.T) {
-	for _, test := range []struct {
-		code ErrorCode
-		want string
-	}{
-		{code: NoError, want: "bootstrap"},
-		{code: NotLeaderOrFollower, want: "silent"},
-	} {
-		set := testVoters(1, 2)
-		m := newMember(testConfig(1, set), dynamic(set))
-		m.cfg.Bootstrap = []Destination{{ID: -2, Host: "bootstrap", Port: 9093}}
-		if err := m.boot(0); err != nil {
-			t.Fatal(err)
-		}
-		m.take()
-		n := m.node
-		silent := []Endpoint{{Name: n.cfg.Listener, Host: "silent", Port: 9093}}
-
-		ask(t, m, begin(3, 8, silent))
-		n.now = n.election.Add(-time.Millisecond)
-		do(m, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})
-		search := n.conn(-2).correlation
-		n.now = n.election
-		do(m, Deadline{})
-		do(m, Outcome{Correlation: search, Response: FetchResponse{Header: Header{Error: test.code, Epoch: 8, Leader: 3}}})
-
-		ask(t, m, begin(3, 10, silent))
-		if got := n.conn(3).to.Host; got != test.want {
-			t.Errorf("after a late response with error %v, the follower fetches from %q, want %q", test.code, got, test.want)
-		}
-	}
-}

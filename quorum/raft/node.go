@@ -84,7 +84,6 @@ type Node struct {
 	handoff         handoffState
 
 	conns           []conn
-	abandonedSearch conn // the last Fetch to a bootstrap server that a change of role has abandoned
 	addrs           addrbook.Book
 	lastCorrelation Correlation
 

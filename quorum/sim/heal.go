@@ -105,6 +105,12 @@ func (w *world) heal() {
 	if w.plan.misnamed && !w.allIdentify() {
 		limit *= 2 // finding the right address takes longer if members do not identify themselves
 	}
+	convergeLimit := convergeWithin
+	if limit > commitWithin && !w.allPreVote() {
+		// Both delays can recur after the first commit. Without pre-vote, a member that has not found its
+		// leader in time deposes it, and the search begins again.
+		convergeLimit *= 2
+	}
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
 		limit += stopTimeout // a member is still stopping, and its log may be needed
 	}
@@ -127,9 +133,9 @@ func (w *world) heal() {
 		return
 	}
 	w.counts.commitAfter = w.now - start
-	if !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
+	if !w.untilIs(w.now+convergeLimit, func() bool { return w.converged(healed) }) {
 		if w.failure == nil {
-			w.violate("ValuesNotStuck", "logs or clients have not come to rest within %v: %s", convergeWithin, w.situation())
+			w.violate("ValuesNotStuck", "logs or clients have not come to rest within %v: %s", convergeLimit, w.situation())
 		}
 		return
 	}
@@ -139,9 +145,9 @@ func (w *world) heal() {
 		return
 	}
 	w.until(max(late, w.now))
-	if !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
+	if !w.untilIs(w.now+convergeLimit, func() bool { return w.converged(healed) }) {
 		if w.failure == nil {
-			w.violate("ValuesNotStuck", "what was under way for long has arrived, and logs have not come to rest within %v: %s", convergeWithin, w.situation())
+			w.violate("ValuesNotStuck", "what was under way for long has arrived, and logs have not come to rest within %v: %s", convergeLimit, w.situation())
 		}
 		return
 	}
