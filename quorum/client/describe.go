@@ -22,7 +22,8 @@ type Quorum struct {
 	LeaderEpoch    int32  `json:"leaderEpoch"`
 	HighWatermark  int64  `json:"highWatermark"`  // -1: not known yet in this epoch
 	MaxFollowerLag int64  `json:"maxFollowerLag"` // how many offsets the slowest voter is behind
-	// MaxFollowerLagTimeMs is the longest time since a voter was last caught up, or -1 if one never was.
+	// MaxFollowerLagTimeMs is the longest time since a voter was last caught up, or -1 if one never
+	// was or is stopping.
 	MaxFollowerLagTimeMs int64     `json:"maxFollowerLagTimeMs"`
 	Voters               []Replica `json:"voters"`
 	Observers            []Replica `json:"observers"`

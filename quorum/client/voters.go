@@ -390,7 +390,7 @@ func (v *view) endpoint(id int32) (Endpoint, error) {
 }
 
 // checkMajority returns an error if, after removing the voter, the voters in sync would not be a
-// majority.
+// majority. The leader reports no catch-up time for a voter that is stopping.
 func (v *view) checkMajority(id int32) error {
 	var stay, able []Replica
 	for _, r := range v.Voters {
@@ -403,7 +403,8 @@ func (v *view) checkMajority(id int32) error {
 		}
 	}
 	if majority := len(stay)/2 + 1; len(able) < majority {
-		return fmt.Errorf("of the voters that would stay, %s, only %d are up to date: expected at least %d, or --force", names(stay), len(able), majority)
+		return fmt.Errorf("of the voters that would stay, %s, only %d are up to date and not stopping: expected at least %d, or --force",
+			names(stay), len(able), majority)
 	}
 	return nil
 }

@@ -353,7 +353,7 @@ func TestChangeVotersRefused(t *testing.T) {
 		{"MB-10 the last voter", 1, nil, remove(Voter{NodeID: 0}), "remove voter 0: it is the only voter: add another first"},
 		{
 			"MB-04 too many are gone", 3, func(l *fakeLeader) { l.state.Voters[2] = silent(2, dirA) }, remove(Voter{NodeID: 1}),
-			"remove voter 1: of the voters that would stay, 0, 2, only 1 are up to date: expected at least 2, or --force",
+			"remove voter 1: of the voters that would stay, 0, 2, only 1 are up to date and not stopping: expected at least 2, or --force",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {

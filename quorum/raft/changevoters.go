@@ -56,20 +56,24 @@ func (n *Node) refuseWithoutMajority(c *change) refusal {
 	}
 	ready := 0
 	for _, v := range next {
-		if v.Key == n.cfg.Self || n.hasAll(v.Key) {
+		if n.canRelyOn(v.Key) {
 			ready++
 		}
 	}
 	if need := size/2 + 1; ready < need && (c.kind == ChangeRemove || size != 2) {
-		return refuse(RequestTimedOut, "%d of the %d voters after %s have all of the log, %d needed", ready, size, c, need)
+		return refuse(RequestTimedOut, "%d of the %d voters after %s have all of the log and are not stopping, %d needed", ready, size, c, need)
 	}
 	return refusal{}
 }
 
-// hasAll reports whether the voter was caught up within the last fetch timeout, or is caught up now.
-func (n *Node) hasAll(key ReplicaKey) bool {
+// canRelyOn reports whether the voter keeps running, and is caught up or was so within the last
+// fetch timeout.
+func (n *Node) canRelyOn(key ReplicaKey) bool {
+	if key == n.cfg.Self {
+		return !n.stopping()
+	}
 	p := n.leader.voter(key)
-	if p == nil {
+	if p == nil || p.stopping {
 		return false
 	}
 	recentlyCaughtUp := p.lastCaughtUp != Instant(Unknown) && n.now <= p.lastCaughtUp.Add(n.cfg.FetchTimeout)

@@ -376,7 +376,8 @@ type (
 )
 
 // ReplicaProgress is what the leader knows about one replica. LastFetch and LastCaughtUp are Unknown
-// (-1) if the replica has never fetched or caught up.
+// (-1) if the replica has never fetched or caught up. In a DescribeQuorumResponse, LastCaughtUp is also
+// Unknown for a voter that is stopping.
 type ReplicaProgress struct {
 	Key          ReplicaKey
 	LogEnd       int64

@@ -245,6 +245,8 @@ func (n *Node) refuseNow(kind ChangeKind) refusal {
 			n.voters.offset(), n.highWatermark, n.voters.current().Majority(), len(n.voters.current()))
 	case n.handoff.active():
 		return refuseForHandoff(n.handoff.status.Target)
+	case n.stopping() && kind != ChangeUpdate: // the requester has counted on this leader
+		return refuse(RequestTimedOut, "node %d is stopping: retry at the next leader", n.cfg.Self.ID)
 	}
 	return refusal{}
 }

@@ -13,6 +13,8 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 		return refuse(RequestTimedOut, "node %s has not fetched from this leader: start it as an observer and wait until it has caught up", key)
 	}
 	switch p := &n.leader.observers[i]; {
+	case p.stopping:
+		return refuseStoppingNewcomer(key)
 	case n.waitsForMore(key):
 	case n.now > p.lastFetch.Add(n.cfg.FetchTimeout):
 		return refuse(RequestTimedOut, "node %s has not fetched for %v: expected at most %v", key,
@@ -22,6 +24,10 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 			n.log.end-p.end, n.cfg.FetchTimeout)
 	}
 	return refusal{}
+}
+
+func refuseStoppingNewcomer(key ReplicaKey) refusal {
+	return refuse(RequestTimedOut, "node %s is stopping: retry when it has restarted", key)
 }
 
 // catchUpGrace is the longest that the second voter tries to reach the end of the log. Under constant writes it never does.
@@ -40,14 +46,17 @@ func (n *Node) awaitsCatchUp(c *change) bool {
 	return true
 }
 
-// continueAddition is called before a Fetch from this offset is recorded. It queues a delayed addition once the replica has the
+// continueAddition is called before a Fetch is recorded. It queues a delayed addition once the replica has the
 // whole log, or completes a transfer after the grace period.
-func (n *Node) continueAddition(p *progress, offset int64) {
+func (n *Node) continueAddition(p *progress, r FetchRequest) {
 	c := n.leader.change
 	if c == nil || !c.catchingUp || c.voter.Key != p.key {
 		return
 	}
-	if offset >= n.log.end || (offset > p.end && n.now >= c.graceEnd) {
+	switch {
+	case r.Stopping:
+		n.endChange(refuseStoppingNewcomer(p.key))
+	case r.Offset >= n.log.end || (r.Offset > p.end && n.now >= c.graceEnd):
 		c.catchingUp = false
 		n.queueChange(c)
 	}

@@ -323,7 +323,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	p, voter := l.replica(n, r.Replica)
 	wanted := false
 	if p != nil {
-		n.continueAddition(p, r.Offset)
+		n.continueAddition(p, r)
 		l.recordFetch(n, p, r, in)
 		if voter {
 			n.alive(p)
@@ -542,12 +542,23 @@ func (n *Node) clientHeader(code ErrorCode) Header {
 	return h
 }
 
-// describe lists every replica's progress (DescribeQuorum).
+// stopShownFor is how long after its last Fetch a stopping voter has no catch-up time. After that,
+// the true time is too old for any command to count the voter, and tells how long it has been down.
+const stopShownFor = 10 * time.Second
+
+// describe lists every replica's progress (DescribeQuorum). The response has no field for a stop, so
+// it withholds a stopping voter's catch-up time, by which commands count the voters that are in sync.
+// Status keeps that time, because the operator takes an unknown one for a long outage.
 func (n *Node) describe() DescribeQuorumResponse {
 	if n.role != Leader {
 		return DescribeQuorumResponse{Error: NotLeaderOrFollower, Leader: None, Epoch: n.state.Epoch, HighWatermark: Unknown}
 	}
 	replicas, voters := n.leader.describe(n)
+	for i := range voters {
+		if p := &n.leader.voters[i]; p.stopping && n.now < p.lastFetch.Add(stopShownFor) {
+			replicas[i].LastCaughtUp = Instant(Unknown)
+		}
+	}
 	return DescribeQuorumResponse{
 		Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, HighWatermark: n.highWatermark,
 		Voters: replicas[:voters:voters], Observers: replicas[voters:], Nodes: slices.Clone(n.leader.set),

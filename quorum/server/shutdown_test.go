@@ -251,6 +251,34 @@ func TestAHandoffToAWaitingVoterIsRefused(t *testing.T) {
 	})
 }
 
+func TestARemovalDoesNotCountOnAWaitingVoter(t *testing.T) {
+	for name, c := range map[string]struct {
+		follower       int // the first one waits
+		force, refused bool
+	}{
+		"of the other follower": {follower: 1, refused: true},
+		"with force":            {follower: 1, force: true},
+		"of the waiting voter":  {follower: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newStopRig(t, 3)
+				r.tableAt(r.followers[0])
+				r.stop(r.followers[0])
+				time.Sleep(2 * time.Second)
+
+				admin := &client.Client{Dial: r.Net.Dial}
+				voter := client.Voter{NodeID: int32(r.followers[c.follower].ID)}
+				_, err := admin.RemoveVoter(t.Context(), []string{r.leader.Address(config.Controller)}, voter, c.force, nil)
+				if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), "stopping")) {
+					t.Errorf("got %v, want a refusal: %t", err, c.refused)
+				}
+				r.released.Store(true)
+			})
+		})
+	}
+}
+
 func TestAWaitingVoterThatIsElectedStopsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStopRig(t, 3)

@@ -147,9 +147,18 @@ func showReplication(w io.Writer, q *client.Quorum, _ target) error {
 	fmt.Fprintln(t, "NODE ID\tDIRECTORY ID\tLOG END OFFSET\tLAG\tLAST FETCH\tLAST CAUGHT UP\tSTATUS")
 	for _, r := range slices.Concat(q.Voters, q.Observers) {
 		fmt.Fprintf(t, "%d\t%s\t%d\t%d\t%s\t%s\t%s\n", r.NodeID, r.DirectoryID, r.LogEndOffset, r.Lag,
-			age(r.LastFetchTimestamp, now), age(r.LastCaughtUpTimestamp, now), r.Status)
+			age(r.LastFetchTimestamp, now), caughtUpAge(r, now), r.Status)
 	}
 	return t.Flush()
+}
+
+// caughtUpAge says when a replica was last caught up. The leader reports no time for a voter that is
+// stopping, so "never" may be wrong for a follower that has fetched.
+func caughtUpAge(r client.Replica, now int64) string {
+	if r.Status == "Follower" && r.LastCaughtUpTimestamp < 0 && r.LastFetchTimestamp >= 0 {
+		return "unknown"
+	}
+	return age(r.LastCaughtUpTimestamp, now)
 }
 
 // age says how long before now a timestamp was.

@@ -98,3 +98,12 @@ func TestStatusTellsOfALostDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestCatchUpTimeOfAFollowerThatFetchesIsUnknown(t *testing.T) {
+	for fetched, want := range map[int64]string{-1: "never", 9_500: "unknown"} {
+		r := client.Replica{Status: "Follower", LastFetchTimestamp: fetched, LastCaughtUpTimestamp: -1}
+		if got := caughtUpAge(r, 10_000); got != want {
+			t.Errorf("with the last Fetch at %d: got %q, want %q", fetched, got, want)
+		}
+	}
+}
