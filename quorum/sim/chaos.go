@@ -106,7 +106,7 @@ func (w *world) injectFault(d dice, k faultKind) bool {
 		}
 		w.trace.note(w, "%v", k)
 	case stop:
-		return m.gracefulStop(long)
+		return w.injectStop(d, m, long)
 	case handoff:
 		return w.handOff(d)
 	case pause:
@@ -256,24 +256,6 @@ func (w *world) leader() *member {
 	}
 	return best
 }
-
-// gracefulStop asks a process to stop, and restarts it some time after it has exited.
-func (m *member) gracefulStop(downFor time.Duration) bool {
-	if !m.up || m.paused() {
-		return false
-	}
-	m.downFor, m.stopping = downFor, true
-	asked, life := m.w.now, m.life
-	m.w.in(2*stopTimeout, func() {
-		if m.up && m.life == life && !m.ended && m.pausedUntil < asked && m.waits == nil {
-			m.w.violate("StopsInTime", "node %d was asked to stop %v ago, with a time limit of %v: %s", m.id, 2*stopTimeout, stopTimeout, m.situation())
-		}
-	})
-	m.step(replica.Core{Event: raft.Shutdown{Timeout: stopTimeout}}, "asked to stop")
-	return true
-}
-
-const stopTimeout = 5 * time.Second
 
 // handOff asks the leader to hand off, with or without a target.
 func (w *world) handOff(d dice) bool {

@@ -27,7 +27,8 @@
 //
 // plan.go (what a seed decides), world.go (time and phases), member.go (a machine), process.go (the process on it),
 // network.go, protocol.go (encoded messages), disk.go, shadow.go, snapshot.go, voters.go, admin.go, chaos.go, heal.go,
-// fencing.go, client.go, consumer.go, oracle.go, oracle_messages.go, history.go and trace.go.
+// focus.go, stop.go, fencing.go, client.go, consumer.go, oracle.go, oracle_messages.go, successor.go, history.go
+// and trace.go.
 //
 // The tests: sim_test.go and runner_test.go run seeds; planted_test.go checks that the oracle finds deliberate bugs;
 // scenario_test.go has single scripted scenarios; failover_test.go, handoff_test.go and observers_test.go check timing.

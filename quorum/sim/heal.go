@@ -46,6 +46,7 @@ func (w *world) heal() {
 		m.pausedUntil = 0
 		m.slowUntil = 0
 		m.fsync = 0
+		m.readers.movesAt = 0
 		m.disk.crashIn, m.disk.failSync = 0, nothing
 		m.resumeAfterFsync() // sends the messages that waited for an fsync
 		if !healed[i] {
@@ -112,7 +113,7 @@ func (w *world) heal() {
 		convergeLimit *= 2
 	}
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
-		limit += stopTimeout // a member is still stopping, and its log may be needed
+		limit += shortestDrain + stopTimeout // a member is still stopping, and its log may be needed
 	}
 	if w.plan.fencing {
 		// A starting voter probes for a clone of itself before it votes. If an address is silent, that takes two
@@ -153,6 +154,9 @@ func (w *world) heal() {
 	}
 	if w.rot != nil {
 		return // the member may yet find its flipped bit and exit, so the quorum need not stay quiet
+	}
+	if w.plan.focused && d.chance(0.8) {
+		return // the remaining checks cost as much as the short fault phase
 	}
 	leader := w.leader()
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && w.lockedOut(m, leader) }) {
@@ -228,7 +232,7 @@ func (w *world) chooseHealed(d dice) []bool {
 	healed := make([]bool, len(w.members))
 	// Heal everyone, because the records that a rolled-back or corrupt disk lacks may be on only one other
 	// member.
-	if w.rollback != nil || w.rot != nil {
+	if w.rollback != nil || w.rot != nil || w.plan.healsAll {
 		for i := range healed {
 			healed[i] = true
 		}
@@ -237,6 +241,11 @@ func (w *world) chooseHealed(d dice) []bool {
 	least := w.plan.voters/2 + 1
 	order := d.Perm(w.plan.voters)
 	some := least + d.IntN(w.plan.voters-least+1)
+	if l := w.leader(); w.plan.focused && l != nil && l.host < w.plan.voters && d.chance(0.7) {
+		// Prefer a bare majority without the leader, which needs an election and every vote.
+		order = append(slices.DeleteFunc(order, func(i int) bool { return i == l.host }), l.host)
+		some = least
+	}
 	for n, i := range order {
 		healed[i] = n < some || !w.canElect(healed)
 	}

@@ -192,16 +192,17 @@ func (n *network) ended(c *conn) {
 
 // exchange is one request and its response.
 type exchange struct {
-	conn    *conn
-	payload any
-	tag     *wire.FetchTag // the extra field of a Fetch request; set only if plan.fencing is true
-	spoken  *spoken        // set if the request went through the wire encoding, as its response must
-	served  time.Duration  // when the listener received it
-	open    bool           // the dialer waits for the outcome
-	done    bool           // the listener has responded
-	waited  bool           // the response was not immediate
-	answer  any
-	outcome func(answer any, f raft.Failure)
+	conn     *conn
+	payload  any
+	tag      *wire.FetchTag // the extra field of a Fetch request; set only if plan.fencing is true
+	stopping bool           // the sender has announced its stop, which a real Fetch does in its tag
+	spoken   *spoken        // set if the request went through the wire encoding, as its response must
+	served   time.Duration  // when the listener received it
+	open     bool           // the dialer waits for the outcome
+	done     bool           // the listener has responded
+	waited   bool           // the response was not immediate
+	answer   any
+	outcome  func(answer any, f raft.Failure)
 
 	deadline time.Duration
 	progress func()        // if not nil, called now and then while the response arrives
@@ -358,7 +359,7 @@ func (k *caller) transmit(x *exchange) {
 		again := &conn{dialer: c.dialer, listener: c.listener, kind: c.kind, life: c.life, closed: true}
 		k.n.last++
 		again.id = k.n.last
-		copied := &exchange{conn: again, payload: x.payload, tag: x.tag, spoken: x.spoken}
+		copied := &exchange{conn: again, payload: x.payload, tag: x.tag, stopping: x.stopping, spoken: x.spoken}
 		k.n.w.in(k.n.delay(c.dialer, c.listener.host)+k.n.dice.about(500*time.Millisecond), func() { again.arrived(copied) })
 	}
 }

@@ -33,6 +33,7 @@ import (
 //	VotersCanBeReached      a leader writes only addresses at which the voter has been reachable into a voter set
 //	VotersFollowLog         a member uses the newest voter set and kraft.version in its log
 //	CheckQuorum             a leader has seen a majority within 1.5 fetch timeouts of its own clock
+//	LacksOnlyCommitted      after its repair, a member withholds its vote only for committed records
 //	EveryRequestAnswered    every request between members gets a response within its time limit
 type oracle struct {
 	w         *world
@@ -50,6 +51,7 @@ type oracle struct {
 	producers   map[int64]int32 // next sequence number of each producer, counting only committed batches
 	values      map[string]place
 	offsets     map[string][]int64 // the offsets of each key's committed records
+	ackedEnd    int64              // the offset after the last acknowledged record
 	// For statistics: the elections, and the successors that resigning leaders named.
 	elections    []election
 	resignations map[raft.Epoch]resignation
@@ -116,6 +118,7 @@ type seen struct {
 	wrongClock    bool          // it has started with a wrong wall clock
 	checkQuorum   checkQuorum
 	led           leadership
+	reports       map[raft.NodeID]*voterReport // of its last epoch as the leader
 }
 
 // leadership is the state of a process after the last step that it began or ended as the leader.
@@ -244,6 +247,10 @@ func (o *oracle) checkMember(m *member) {
 	if s.role == raft.Leader && (before.role != raft.Leader || before.epoch != s.epoch) {
 		o.checkNewLeader(m)
 		s.checkQuorum = checkQuorum{}
+		s.reports = map[raft.NodeID]*voterReport{}
+	}
+	if s.role == raft.Leader && s.handoff == raft.HandoffConverging {
+		s.reportOf(st.Handoff.Target.ID).wasTarget = true
 	}
 	if s.role == raft.Leader && s.highWatermark != raft.Unknown && s.highWatermark <= st.EpochStart {
 		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d "+
@@ -254,6 +261,9 @@ func (o *oracle) checkMember(m *member) {
 	}
 	if c := st.VoterChange; c != nil && (s.handoff == raft.HandoffConverging || s.handoff == raft.HandoffPausing) {
 		o.w.violate("NoHandoffDuringChange", "node %d hands off during the voter change %+v", m.id, *c)
+	}
+	if st.Lacks.Offset > o.committedEnd() && !o.w.rot.affects(m) {
+		o.w.violate("LacksOnlyCommitted", "node %d waits for offset %d, committed is %d", m.id, st.Lacks.Offset, o.committedEnd())
 	}
 	o.checkLog(m, &st)
 	o.checkVoters(m, &st)
@@ -313,6 +323,7 @@ func (o *oracle) recordLeader(m *member, leader raft.NodeID, epoch raft.Epoch, h
 // checkNewLeader checks a new leader's log.
 func (o *oracle) checkNewLeader(m *member) {
 	o.w.counts.elections++
+	o.w.onStateChange(commonChange)
 	o.elections = append(o.elections, election{m.seen.epoch, m.id, o.w.now})
 	o.recordLeader(m, m.id, m.seen.epoch, "became")
 	if o.ledEpochs[m.seen.epoch] {

@@ -36,6 +36,7 @@ func (o *oracle) checkRequest(m *member, s raft.Send) {
 	case raft.EndQuorumEpochRequest:
 		if _, ok := o.resignations[r.Epoch]; !ok && len(r.Successors) > 0 {
 			o.resignations[r.Epoch] = resignation{m.id, r.Successors[0].ID, o.w.now}
+			o.checkSuccessor(m, r.Epoch, r.Successors[0].ID)
 		}
 	case raft.FetchRequest:
 		o.checkFetch(m, s, r)
@@ -79,6 +80,7 @@ func (o *oracle) onRequest(m *member, r raft.Request) {
 	if s.role == raft.Leader {
 		switch r := r.(type) {
 		case raft.FetchRequest:
+			o.recordReport(m, r)
 			s.checkQuorum.onRequest(m, r.Replica)
 		case raft.FetchSnapshotRequest:
 			s.checkQuorum.onRequest(m, r.Replica)
@@ -247,6 +249,8 @@ func (o *oracle) checkAck(m *member, op *appendOp, base int64) {
 	// epoch, which the leader sets.
 	case b.base != base || !bytes.Equal(b.raw[21:], op.raw[21:]):
 		o.w.violate("AckedOnce", "node %d acknowledged %s at offset %d, where %s stands", m.id, op, base, b.where())
+	default:
+		o.ackedEnd = max(o.ackedEnd, b.last+1)
 	}
 }
 

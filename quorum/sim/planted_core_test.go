@@ -8,7 +8,11 @@ import (
 )
 
 // coreBugs are patches to the code under test.
-var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, lagBugs, []planted{
+var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, lagBugs, stopBugs, []planted{
+	{
+		name: "a repaired voter keeps waiting for the uncommitted end of its log", within: 2000, finds: []string{"LacksOnlyCommitted"},
+		edits: []edit{{"raft/rollback.go", "if n.missingCommitted == n.savedMissing {", "if n.missingCommitted == n.savedMissing && !BUG {"}},
+	},
 	{
 		name: "a member reuses the response to a request that it sent before the reader asked", within: 100, finds: []string{"Linearizable"},
 		edits: []edit{{
@@ -196,8 +200,11 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 	},
 	{
 		name: "kraft.version is not learnt from the log", within: 20, finds: []string{"VotersFollowLog"},
-		edits:   []edit{{"raft/voters.go", "		h.versions = append(h.versions, versionAt{offset, r.Version})\n", "		if BUG && offset >= 0 {\n			return\n		}\n		h.versions = append(h.versions, versionAt{offset, r.Version})\n"}},
-		arrange: func(p *plan) { p.kraftVersion, p.spares, p.wire, p.every[upgrade] = 0, 0, false, 300*time.Millisecond },
+		edits: []edit{{"raft/voters.go", "		h.versions = append(h.versions, versionAt{offset, r.Version})\n", "		if BUG && offset >= 0 {\n			return\n		}\n		h.versions = append(h.versions, versionAt{offset, r.Version})\n"}},
+		arrange: func(p *plan) {
+			p.kraftVersion, p.spares, p.wire, p.every[upgrade] = 0, 0, false, 300*time.Millisecond
+			p.every[changeVoters], p.every[changeRashly], p.every[loseVoter] = 0, 0, 0 // static voters cannot change
+		},
 	},
 	{
 		name: "a write of quorum-state that failed is overlooked", within: 40, finds: []string{"FsyncErrorIsFatal"},

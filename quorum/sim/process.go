@@ -58,6 +58,9 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 	m.w.oracle.checkMember(m)
 	m.w.oracle.checkHistory(m)
 	m.w.trace.member(m, format, args...)
+	if out.Drain != nil {
+		m.coverDrain(out.Drain)
+	}
 	m.stepped = m.w.now
 	if took := time.Duration(syncs) * m.slowness(); took > 0 {
 		m.w.trace.member(m, "waits %v for the disk", took)
@@ -189,6 +192,7 @@ func (m *member) resume() {
 	if m.paused() {
 		return
 	}
+	m.resumedAt = m.w.now
 	held := m.held
 	m.held = nil
 	for _, ticks := range []bool{false, true} {
@@ -261,8 +265,11 @@ func (m *member) serve(x *exchange) {
 		if b := m.w.plant; b != nil && b.receive != nil {
 			p = b.receive(m, p)
 		}
-		if f, ok := p.(raft.FetchRequest); ok && x.tag != nil {
-			f.Uptime = x.tag.Uptime
+		if f, ok := p.(raft.FetchRequest); ok {
+			f.Stopping = x.stopping && m.release == ours
+			if x.tag != nil {
+				f.Uptime = x.tag.Uptime
+			}
 			p = f
 		}
 		m.w.oracle.onRequest(m, p)
@@ -318,6 +325,7 @@ func (m *member) send(s raft.Send) {
 	life := m.life
 	_, probe := s.Request.(raft.ApiVersionsRequest)
 	x := &exchange{payload: s.Request, tag: m.tagFor(s.Request)}
+	x.stopping = m.w.plan.drains && m.release == ours && m.replica.Stopping()
 	x.check = m.newMachineCheck(s, x)
 	x.outcome = func(answer any, f raft.Failure) {
 		if !m.up || m.life != life {

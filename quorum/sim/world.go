@@ -38,6 +38,9 @@ type world struct {
 	loss, duplicate float64
 	chaotic         bool
 
+	focusDice dice
+	healDue   bool // a focused run has reached the change of state at which it heals
+
 	events  int
 	counts  counts
 	failure *violation
@@ -91,6 +94,7 @@ func (v *violation) Error() string {
 
 func newWorld(p plan, bug *plant, t *trace) *world {
 	w := &world{plan: p, plant: bug, trace: t, loss: p.loss, duplicate: p.duplicate}
+	w.focusDice = newDice(p.seed, "focus")
 	w.names = &names{w: w}
 	w.net = newNetwork(w, p.voters+p.observers+p.spares+p.clients+1+p.consumers)
 	w.oracle = newOracle(w)
@@ -118,10 +122,12 @@ func (w *world) run() *violation {
 	w.boot()
 	w.startChaos()
 	w.until(w.plan.chaos)
+	w.awaitStateChange()
 	w.heal()
 	if w.failure == nil {
 		w.history.check(w)
 		w.checkRecovery()
+		w.checkStopOfAll()
 	}
 	return w.failure
 }
