@@ -160,12 +160,13 @@ func failingHandoff(o Observation) Finding {
 
 	message := fmt.Sprintf("the handoff from leader %s keeps failing%s. Raise maxPause or catchUpTimeout in rollout.handoff, "+
 		"or look for the cause with %s", o.podName(h.From), handoffReason(o), o.logsCommand(h.From))
+	var election string
 	for _, m := range voterSet(o) {
 		if m.id == h.From && o.mayDeletePod(m) {
-			message += ". To go on with an election and without a trial, run: " + o.deletePodCommand(m)
+			election = ". To go on with an election and without a trial, run: " + o.deletePodCommand(m)
 		}
 	}
-	return Finding{Reason: v1alpha1.ReasonHandoffBackoff, Message: message}
+	return Finding{Reason: v1alpha1.ReasonHandoffBackoff, Message: message + election}
 }
 
 func restartedTrial(o Observation) Finding {
