@@ -211,12 +211,13 @@ test-tools: ## Test the push of an image and the download of an API server; this
 	$(GO_TEST) -count=1 -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the long tests of the server, those of storage, elections and readers with more seeds, and the core's expensive assertions
+test-core: ## Run the long tests of the server, those of storage, elections, readers and synced files with more seeds, and the core's expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
+	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/cli/internal/keyfiles -run RandomHistories -histories=100
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 GINKGO = go run github.com/onsi/ginkgo/v2/ginkgo
@@ -379,7 +380,7 @@ flux: ## Apply and wait for quorums with Flux's own library
 	$(WITH_ENVTEST) GOGC=400 go test -C hack/flux -count=1 .
 
 .PHONY: outside
-outside: ## Run the suites of docs/examples/controller outside this tree, also vendored and without a network
+outside: ## Follow docs/go.md outside this tree: from an empty module, vendored, and without a network
 	@hack/outside/run
 
 .PHONY: ecosystem
