@@ -1,6 +1,9 @@
 package plan
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestASilentFollowerNeedsNoSpareConfirmation(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -44,6 +47,21 @@ func TestAScaleDownRemovesASilentVoterBeforeOtherHealthyOnes(t *testing.T) {
 		s := Next(o)
 		if removal, ok := disruption(s).(RemoveVoter); !ok || removal.NodeID != leaves {
 			t.Errorf("got %q, want the removal of voter %d", s.Message, leaves)
+		}
+	}
+}
+
+func TestASilentVoterDoesNotBlockItsOwnSuccessor(t *testing.T) {
+	for silent, joins := range map[int32]bool{2: true, 0: false} {
+		o := build(4, 0, want(func(w *Want) { w.Voters = 3 }), deletingClaim(2), replacementRecorded(time.Minute, 2))
+		o.View.Observers = o.View.Voters[3:]
+		o.View.Voters = o.View.Voters[:3]
+		o.View.ConfirmedBy = 3
+		o.Pods[2].Leaving = true
+		unconfirmed(silent)(&o)
+
+		if s := Next(o); is[AddVoter](disruption(s)) != joins {
+			t.Errorf("voter 2 leaves, and %d is silent: got %q, want AddVoter: %t", silent, s.Message, joins)
 		}
 	}
 }

@@ -59,6 +59,13 @@ func gateAddVoter(o Observation) Finding {
 				voters.caughtUp, size-1, majorityOf(size)),
 		}
 	}
+
+	// The new voter takes the place of one that leaves, whose node may be the reason for its silence.
+	for _, m := range leaving(o) {
+		if o.contributes(m) && !o.confirms(m) {
+			return voters.gateConfirmed(majority(o), "with one more voter")
+		}
+	}
 	return voters.gateConfirmed(majorityOf(size), "with one more voter")
 }
 
