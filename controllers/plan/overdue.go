@@ -36,8 +36,13 @@ var waitCauses = []waitCause{
 
 // overdue returns the stall for a wait that has lasted longer than rollout.memberTimeout, or the zero value.
 func overdue(o Observation, step Step, out Outcome) Finding {
+	limit := o.Want.MemberTimeout
+	if o.handoffRunning() && o.Memory.HandoffFailures == 0 {
+		limit += o.Want.HandoffCatchUp + o.Want.HandoffMaxPause // these can be longer, and a retry gets no more time
+	}
+
 	since := WaitingSince(o, step, out)
-	if since.IsZero() || o.Now.Sub(since) <= o.Want.MemberTimeout {
+	if since.IsZero() || o.Now.Sub(since) <= limit {
 		return Finding{}
 	}
 

@@ -95,3 +95,27 @@ func TestAWaitHidesNoStallWhoseCauseRemains(t *testing.T) {
 		}
 	}
 }
+
+func TestAFirstHandoffGetsItsOwnTimeouts(t *testing.T) {
+	for _, c := range []struct {
+		waited  time.Duration
+		retried bool
+		stalls  bool
+	}{
+		{waited: 4 * time.Minute},
+		{waited: 4 * time.Minute, retried: true, stalls: true},
+		{waited: 7 * time.Minute, stalls: true},
+	} {
+		o := build(3, 0, upgrade(0, 2))
+		o.Want.MemberTimeout = time.Minute
+		o.Want.HandoffCatchUp = 5 * time.Minute
+		o.Handoff = &Handoff{Running: true, From: o.View.Leader, FromEpoch: o.View.Epoch}
+		if c.retried {
+			o.Memory.HandoffFailures = 1
+		}
+
+		if f := Conclude(o, Next(o), Outcome{WaitingSince: now.Add(-c.waited)}); f.Stalled != c.stalls {
+			t.Errorf("%+v: got %+v", c, f)
+		}
+	}
+}
