@@ -371,13 +371,14 @@ FOR ?= 1h
 churn: ## Measure each routine operation on real Pods, then mix them until FOR=1h is over; SEED=n sets the order (root)
 	$(ON_PODS) -run '^TestChurn$$' -churn=$(FOR) -seed=$(or $(SEED),$$RANDOM)
 
+# lint leaves out the next two modules, because it would analyze all their dependencies. -vet= turns the vet of go test on again.
 .PHONY: browser
 browser: ## Test the members' status page in headless Chromium; PICTURE=/path/name saves screenshots
-	cd hack/browser && go test -count=1 -timeout=10m . -args $(if $(PICTURE),-picture=$(PICTURE))
+	cd hack/browser && go test -vet= -count=1 -timeout=10m . -args $(if $(PICTURE),-picture=$(PICTURE))
 
 .PHONY: flux
 flux: ## Apply and wait for quorums with Flux's own library
-	$(WITH_ENVTEST) GOGC=400 go test -C hack/flux -count=1 .
+	$(WITH_ENVTEST) GOGC=400 go test -C hack/flux -vet= -count=1 .
 
 .PHONY: outside
 outside: ## Follow docs/go.md outside this tree: from an empty module, vendored, and without a network
@@ -410,7 +411,7 @@ envtest-assets: ## Print the directory for KUBEBUILDER_ASSETS, and install etcd,
 
 .PHONY: lint
 lint: ## Run the linters and the import rules
-	lint=$(LINT) && for module in . hack/bench hack/browser hack/flux; do (cd $$module && GOGC=200 "$$lint" run) || exit; done
+	lint=$(LINT) && for module in . hack/bench; do (cd $$module && GOGC=200 "$$lint" run) || exit; done
 
 .PHONY: test-bench
 test-bench: ## Test the benchmarks' module, without its code for etcd and NATS
