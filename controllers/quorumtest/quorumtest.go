@@ -47,8 +47,11 @@ type Cluster struct {
 	// WebhookInstallOptions has the host, port and certificate directory for the test's webhook server.
 	WebhookInstallOptions *envtest.WebhookInstallOptions
 
-	reported sync.Map // a set of reportKey
+	reported *sync.Map // a set of reportKey; nil in a Cluster that the caller has assembled
 }
+
+// Programs for earlier releases may compare a Cluster, or use it as a key.
+var _ map[Cluster]bool
 
 // Options add the resources of the controller under test to a cluster.
 type Options struct {
@@ -85,7 +88,10 @@ func StartWith(t testing.TB, o Options) *Cluster {
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Stop()) })
 
-	cluster := &Cluster{Config: c.Config, Client: c.Client, Node: c.Node, WebhookInstallOptions: &c.WebhookInstallOptions}
+	cluster := &Cluster{
+		Config: c.Config, Client: c.Client, Node: c.Node, WebhookInstallOptions: &c.WebhookInstallOptions,
+		reported: new(sync.Map),
+	}
 	t.Cleanup(func() { cluster.reportAllIfFailed(t) })
 	return cluster
 }

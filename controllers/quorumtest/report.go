@@ -52,8 +52,10 @@ func (c *Cluster) reportIfFailed(t testing.TB, lastSeen *v1alpha1.MetadataQuorum
 		return
 	}
 	key := client.ObjectKeyFromObject(lastSeen)
-	if _, repeated := c.reported.LoadOrStore(reportKey{test: t.Name(), quorum: key}, true); repeated {
-		return
+	if c.reported != nil {
+		if _, repeated := c.reported.LoadOrStore(reportKey{test: t.Name(), quorum: key}, true); repeated {
+			return
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
