@@ -94,7 +94,8 @@ func (s *suite) drainDeadMachine(ctx context.Context, node string) (result strin
 	killed := time.Now()
 	defer func() { // the next test may use the same cluster
 		ctx := context.WithoutCancel(ctx)
-		err = errors.Join(err, s.Kubectl(ctx, "taint", "node", node, corev1.TaintNodeOutOfService+"-"), s.restartNodes(ctx))
+		err = errors.Join(err, s.Kubectl(ctx, "taint", "node", node, corev1.TaintNodeOutOfService+"-"),
+			s.Kubectl(ctx, "uncordon", node), s.restartNodes(ctx)) // the restart waits until the node has no taint
 	}()
 
 	members := v1alpha1.LabelQuorum + "=" + s.Name
