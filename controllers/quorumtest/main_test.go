@@ -20,6 +20,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // All tests share one cluster, because the start of an API server is expensive.
@@ -41,7 +42,7 @@ func TestMain(m *testing.M) {
 func sharedCluster(t *testing.T) *quorumtest.Cluster {
 	t.Helper()
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
-		t.Skip("KUBEBUILDER_ASSETS is not set")
+		need.Missing(t, "KUBEBUILDER_ASSETS is not set: run make test")
 	}
 	shared.once.Do(func() {
 		shared.owner.run(func() { shared.cluster = startWithWebhooks(&shared.owner, "testdata") })
