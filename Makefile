@@ -137,13 +137,13 @@ deploy: ## Install the CRDs and the operator, with the image IMAGE=name:tag
 undeploy: ## Remove the operator; the CRDs and the quorums stay
 	kubectl delete --ignore-not-found -k config/operator
 
-# Every target from here on has a tier in .ci/run and docs/testing.md, unless it is a benchmark or a soak test. hack/verify checks that.
+# Every target from here on has a tier in .ci/run and CONTRIBUTING.md, unless it is a benchmark or a soak test. hack/verify checks that.
 ##@ Test
 
 .PHONY: test
 test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version, and PART=operator or member a half
 ifeq ($(shell uname -s),Linux)
-	@echo "test: tests that need root, Java or a browser are not part of this run: see docs/testing.md."
+	@echo "test: tests that need root, Java or a browser are not part of this run: see CONTRIBUTING.md."
 	@hack/tools/progress $(MAKE) --no-print-directory test-unit test-envtest test-realtime $(OTHER_PART)
 else
 	@echo "test: SKIPPED the tests of the server, the client, the commands and the running operator: they need Linux."

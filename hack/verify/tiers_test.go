@@ -93,7 +93,7 @@ func TestEveryTestTargetHasATier(t *testing.T) {
 	recipes := testRecipes(t)
 	tierOf := tiers(t, recipes)
 	documented := map[string]string{}
-	for _, row := range submatches(t, `(?m)^\| (.*?) \| (change|weekly|release|manual) \|`, fileText(t, "docs/testing.md")) {
+	for _, row := range submatches(t, `(?m)^\| (.*?) \| (change|weekly|release|manual) \|`, fileText(t, "CONTRIBUTING.md")) {
 		for _, m := range submatches(t, "`make ([a-z0-9-]+)`", row[1]) {
 			documented[m[1]] = row[2]
 		}
@@ -103,7 +103,7 @@ func TestEveryTestTargetHasATier(t *testing.T) {
 		case tier == "":
 			t.Errorf("make %s has no tier: add a phase for it to .ci/run", target)
 		case documented[target] != tier && !strings.HasPrefix(target, "bench-"):
-			t.Errorf("make %s has the tier %s, but docs/testing.md says %q", target, tier, documented[target])
+			t.Errorf("make %s has the tier %s, but CONTRIBUTING.md says %q", target, tier, documented[target])
 		}
 	}
 }
