@@ -160,10 +160,7 @@ func (w *world) injectFault(d dice, k faultKind) bool {
 		if !m.up {
 			return false
 		}
-		m.disk.failSync = aSegment
-		if w.plan.votesFail {
-			m.disk.failSync = oneOf(d, aSegment, aVote, aVotesName)
-		}
+		m.disk.failSync = oneOf(d, aSegment, aVote, aVotesName)
 	case slowDisk:
 		m.slowUntil = w.now + long
 		w.trace.member(m, "slow disk for %v", long)

@@ -36,17 +36,6 @@ func TestGroupsUnderFaults(t *testing.T) {
 	}
 }
 
-// TestGroupSeedsThatFailed reruns the seeds on which TestGroupsUnderFaults has failed before.
-func TestGroupSeedsThatFailed(t *testing.T) {
-	for what, p := range map[string]plan{
-		"a coordinator recreated within an epoch named a member like another": drawAs(603388540053179005, 10),
-		"a commit that had timed out arrived after the next one":              drawAs(200366, 17),
-		"a removal left two voters, one of them corrupt":                      drawAs(200393, 17),
-	} {
-		t.Run(what, func(t *testing.T) { watchTeam(t, p) })
-	}
-}
-
 // watchTeam runs a plan with a consumer group, and reports a failure with its trace.
 func watchTeam(t *testing.T, p plan) *team {
 	t.Helper()

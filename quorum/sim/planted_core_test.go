@@ -210,7 +210,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 		name: "a write of quorum-state that failed is overlooked", within: 40, finds: []string{"FsyncErrorIsFatal"},
 		edits: []edit{{"storage/dir.go", "		if err := d.writeState(raw); err != nil {", "		if err := d.writeState(raw); err != nil && !BUG {"}},
 		arrange: func(p *plan) { // elections, with disk failures during them
-			p.voters, p.votesFail = 3, true
+			p.voters = 3
 			p.every[failSync], p.every[handoff] = 500*time.Millisecond, 500*time.Millisecond
 		},
 	},

@@ -325,7 +325,7 @@ func (m *member) send(s raft.Send) {
 	life := m.life
 	_, probe := s.Request.(raft.ApiVersionsRequest)
 	x := &exchange{payload: s.Request, tag: m.tagFor(s.Request)}
-	x.stopping = m.w.plan.drains && m.release == ours && m.replica.Stopping()
+	x.stopping = m.release == ours && m.replica.Stopping()
 	x.check = m.newMachineCheck(s, x)
 	x.outcome = func(answer any, f raft.Failure) {
 		if !m.up || m.life != life {

@@ -13,7 +13,7 @@ import (
 
 // drawn returns the plans of n seeds.
 func drawn(first uint64, n int) func(int) (plan, bool) {
-	return func(i int) (plan, bool) { return drawAs(first+uint64(i), *flagPlans), i < n }
+	return func(i int) (plan, bool) { return draw(first + uint64(i)), i < n }
 }
 
 // maxFailures is how many plans may fail before a run is aborted. One rare failure must not end a long

@@ -55,7 +55,7 @@ func (s *search) named(h *raft.Header) int {
 		return -1
 	}
 	for i, m := range s.c.w.members {
-		if m.id == h.Leader && i != s.at && (!s.c.w.plan.tracksEpochs || h.Epoch > s.epoch || h.Epoch == s.epoch && s.willing(i)) {
+		if m.id == h.Leader && i != s.at && (h.Epoch > s.epoch || (h.Epoch == s.epoch && s.willing(i))) {
 			return i
 		}
 	}
@@ -68,7 +68,7 @@ const dialEvery = 500 * time.Millisecond
 
 func (s *search) dialAll() {
 	w := s.c.w
-	if !w.plan.dialsAll || w.now < s.dialed+dialEvery {
+	if w.now < s.dialed+dialEvery {
 		return
 	}
 	s.dialed = w.now
@@ -84,7 +84,7 @@ func (s *search) dialAll() {
 
 func (s *search) willing(i int) bool {
 	now := s.c.w.now
-	return !s.c.w.plan.tracksEpochs || now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
+	return now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
 }
 
 // next returns the next member, skipping those that are being avoided if possible.
@@ -93,11 +93,7 @@ func (s *search) next() int {
 	if s.c.w.plan.spares > 0 {
 		candidates = len(s.c.w.members) // the voters may change, and any member can name the leader
 	}
-	last := candidates - 1
-	if s.c.w.plan.dialsAll {
-		last++ // also try the current member again, which may be the only one that is up
-	}
-	for step := 1; step <= last; step++ {
+	for step := 1; step <= candidates; step++ { // the current member comes last, and may be the only one that is up
 		if i := (s.at + step) % candidates; s.willing(i) {
 			return i
 		}

@@ -1,14 +1,10 @@
 package sim
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"flag"
 	"math/rand/v2"
-	"os"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +15,6 @@ var (
 	flagSeed  = flag.Uint64("seed", 0, "run only this seed, with a trace")
 	flagSeeds = flag.Int("seeds", 0, "how many fresh seeds to run; 0: the same few as always")
 	flagFrom  = flag.Uint64("from", 0, "the first of those seeds; 0: a random one")
-	flagPlans = flag.Int("generation", generation, "draw plans as that generation did, without the faults that came later")
 	flagHours = flag.Float64("hours", 0, "run fresh seeds for so long instead, or until one fails")
 	flagLong  = flag.Bool("long", false, "run the scenarios with many seeds, and the tests that need many")
 	flagBugs  = flag.Bool("bugs", false, "plant bugs and check that the simulation finds them")
@@ -47,7 +42,7 @@ func firstSeed() uint64 {
 func TestSimulation(t *testing.T) {
 	if *flagSeed != 0 {
 		var trace bytes.Buffer
-		w := newWorld(drawAs(*flagSeed, *flagPlans), nil, newTrace(&trace))
+		w := newWorld(draw(*flagSeed), nil, newTrace(&trace))
 		v := w.run()
 		t.Logf("%v\n%s%s", w.plan, traceHead, &trace)
 		if v != nil {
@@ -65,42 +60,6 @@ func TestSimulation(t *testing.T) {
 	n := cmp.Or(*flagSeeds, 30)
 	t.Logf("%d seeds from %d", n, first)
 	runAll(t, drawn(first, n))
-}
-
-// TestSeedsThatFailed reruns the seeds that have failed before.
-func TestSeedsThatFailed(t *testing.T) {
-	f, err := os.Open("testdata/seeds.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var plans []plan
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		text, _, _ := strings.Cut(lines.Text(), "#")
-		fields := strings.Fields(text)
-		if len(fields) == 0 {
-			continue
-		}
-		seed, err := strconv.ParseUint(fields[0], 10, 64)
-		if err != nil || len(fields) != 2 {
-			t.Fatalf("testdata/seeds.txt: %q, want a seed and the generation of plans that it failed in", text)
-		}
-		generation, err := strconv.Atoi(fields[1])
-		if err != nil {
-			t.Fatalf("testdata/seeds.txt: %v", err)
-		}
-		plans = append(plans, drawAs(seed, generation))
-	}
-	if err := lines.Err(); err != nil {
-		t.Fatal(err)
-	}
-	runAll(t, func(i int) (plan, bool) {
-		if i < len(plans) {
-			return plans[i], true
-		}
-		return plan{}, false
-	})
 }
 
 // TestEverythingHappens checks that the seeds reach every fault and every coverage point. It also uses

@@ -38,10 +38,6 @@ func (r *readers) OthersHaveRoom() bool { return r.w.now < r.othersFullAt }
 
 // injectStop stops m and often other members with it, and kills some while they wait.
 func (w *world) injectStop(d dice, m *member, downFor time.Duration) bool {
-	if !w.plan.drains {
-		return m.gracefulStop(downFor)
-	}
-
 	if d.chance(0.4) {
 		apart := oneOf(d, time.Millisecond, 50*time.Millisecond, 500*time.Millisecond)
 		for _, other := range w.members {
@@ -147,7 +143,7 @@ func (m *member) coverDrain(d *replica.Drain) {
 // checkStopOfAll stops all members but one observer, in a random order and during appends. That observer
 // stands for the backup. The check applies only to a quorum of our members in which no fault remains.
 func (w *world) checkStopOfAll() {
-	if !w.plan.drains || w.plan.observers == 0 || !w.allIdentify() || !w.faultless() {
+	if w.plan.observers == 0 || !w.allIdentify() || !w.faultless() {
 		return
 	}
 	d := newDice(w.plan.seed, "stop of all")
