@@ -74,7 +74,7 @@ func (l *Log) writeCommitted() error {
 	if failed != nil {
 		return failed
 	}
-	if err := l.writeEpochs(); err != nil {
+	if err := l.writeEpochs(); err != nil { // first, because Open relies on it for committed records
 		return l.fail(err)
 	}
 	if p.Offset <= wrote {

@@ -96,6 +96,47 @@ func TestAFlipInCoveredBytesCostsNoRecord(t *testing.T) {
 	}
 }
 
+// Retention has deleted the predecessor of the log's first batch, and its successor starts an epoch.
+func TestAFlippedEpochOfTheFirstBatchIsDetected(t *testing.T) {
+	fsys := formatted(t)
+	d := open(t, fsys, opts)
+	must(t, d.WriteElectionState(laterElection, 1, voters()))
+	elect(t, d, 3, raft.KRaftVersion{Version: 1}, raft.Voters{Set: voters()})
+	must(t, d.Log.Roll())
+	mustAppend(t, d, batch(3, 3, 1))
+	elect(t, d, 8)
+	compactTo(t, d, mustFlush(t, d))
+	mustAppend(t, d, batch(5, 8, 1))
+	must(t, d.BeginClean(storage.CleanOptions{HighWatermark: mustFlush(t, d), MaxBytes: 1}).Run())
+	must(t, d.WriteCommitted())
+	want := topicOf(t, d)
+	d.Abandon()
+
+	if d := restart(t, clone(fsys), "intact"); d.Log.Start() != 3 {
+		t.Fatalf("the intact log starts at offset %d, want 3", d.Log.Start())
+	}
+	eachFlip(t, fsys, func(name string, at int64, mask byte) {
+		firstEpoch := name == coveringSegment && 12 <= at && at < 16
+		if !firstEpoch && path.Base(name) != storage.EpochFile {
+			return
+		}
+		disk, what := clone(fsys), fmt.Sprintf("%s, byte %d ^ %#x", name, at, mask)
+		must(t, disk.Flip(name, at, mask))
+		if verify(t, disk).Lost() != nil {
+			t.Errorf("%s: verify reports lost records", what)
+		}
+
+		d := open(t, disk, opts)
+		defer d.Abandon()
+		if !bytes.Equal(topicOf(t, d), want) || d.LogState().Lacks.Offset > 0 {
+			t.Errorf("%s: the topic has changed, and the log is %+v", what, d.LogState())
+		}
+		if epochs := d.LogState().Epochs; epochs[0].Epoch != 3 && epochs[0].Epoch != 8 {
+			t.Errorf("%s: the log has the epochs %v, want only 3 and 8", what, epochs)
+		}
+	})
+}
+
 func TestCoveredDamageIsNotRepairedIfLaterRecordsMayBeLost(t *testing.T) {
 	forged := single(6, []byte("forged"))
 	for name, test := range map[string]struct {

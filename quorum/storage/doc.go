@@ -7,7 +7,7 @@
 //	<dir>/<topic>-0/quorum-state.tmp              reserved space for the next one (spare.go)
 //	<dir>/<topic>-0/ballast                       reserved space for appends on a full disk (ballast.go)
 //	<dir>/<topic>-0/<20 digits>.log               segments of record batches, named by their first offset
-//	<dir>/<topic>-0/leader-epoch-checkpoint       first offset of each epoch; rebuilt from the log at startup
+//	<dir>/<topic>-0/leader-epoch-checkpoint       first offset of each epoch; checks the first batch, and is rebuilt at startup
 //	<dir>/<topic>-0/partition.metadata            topic id
 //	<dir>/<topic>-0/<offset>-<epoch>.checkpoint   snapshots; 0-0 is the bootstrap checkpoint that Format writes
 //	<dir>/<topic>-0/committed                     a position that is known to be committed and on disk

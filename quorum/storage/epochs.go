@@ -12,10 +12,10 @@ import (
 // Append calls it for the first batch of a new epoch. It does nothing if the epoch is already the
 // latest and began no later. It removes entries that contradict the new one.
 //
-// It does not wait for the disk. Nothing here depends on leader-epoch-checkpoint: Open reads the
-// epochs from the log, and quorum-state holds the current epoch. The file exists for Kafka and its
-// tools, and WriteCommitted updates it within a second. Writing it here would add two fsyncs on the
-// new leader and on each follower to every election.
+// It does not wait for the disk. Open reads the epochs from the log, and quorum-state holds the current
+// epoch. leader-epoch-checkpoint serves only Kafka's tools and Extent.ContradictsEpochFile, and
+// WriteCommitted updates it within a second. Writing it here would add two fsyncs on the new leader and
+// on each follower to every election.
 func (l *Log) AssignEpoch(p raft.OffsetAndEpoch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,6 +14,7 @@ type Extent struct {
 	Epochs     []raft.OffsetAndEpoch // the first offset of each epoch in them
 	Snapshot   raft.OffsetAndEpoch   // the newest intact checkpoint; zero if there is none
 	Committed  raft.OffsetAndEpoch   // the position in the file "committed"; zero if there is none
+	EpochFile  []raft.OffsetAndEpoch // the entries of leader-epoch-checkpoint; nil if it is missing or unreadable
 }
 
 // SnapshotAhead detects a crash between installing a snapshot and deleting the log that it replaces
@@ -74,6 +75,19 @@ func (e Extent) ContradictsCommitted() (raft.Epoch, bool) {
 	epoch := epochBefore(e.Epochs, c.Offset)
 	inLog := e.Start < c.Offset && c.Offset <= e.End
 	return epoch, c.Epoch > 0 && inLog && epoch != c.Epoch
+}
+
+// ContradictsEpochFile reports whether the log begins in another epoch than leader-epoch-checkpoint
+// says, and what the file says. No other rule checks the first batch if retention has deleted its
+// predecessor and the next batch starts an epoch.
+//
+// The file is current for committed records, but it has no checksum and may be the damaged one. So the
+// rule applies only if the snapshot covers the batch, where the repair loses no record.
+func (e Extent) ContradictsEpochFile() (raft.Epoch, bool) {
+	recorded := epochBefore(e.EpochFile, e.Start+1)
+	covered := 0 < e.Start && e.Start < e.Snapshot.Offset && e.Snapshot.Offset <= e.Committed.Offset
+	known := recorded > 0 && len(e.Epochs) > 0
+	return recorded, covered && known && e.Epochs[0].Epoch != recorded
 }
 
 // LacksSnapshot reports whether no checkpoint holds the records before the start of the log.

@@ -22,6 +22,8 @@ type recoverer struct {
 	controls []raft.ControlAt // the control records of the checkpoint, followed by those of the log
 	recovery Recovery
 
+	epochFile []raft.OffsetAndEpoch // see Extent.EpochFile
+
 	safe   raft.OffsetAndEpoch // the position in the file "committed": everything before it was synced
 	epochs []raft.OffsetAndEpoch
 	next   int64      // the offset after the last valid batch read so far
@@ -42,6 +44,9 @@ func (r *recoverer) examine(names []string, open func(string) (vfs.File, error))
 	l := r.log
 	if err := r.readCommitted(); err != nil {
 		return err
+	}
+	if raw, err := vfs.ReadFile(l.fs, path.Join(l.dir, EpochFile)); err == nil { // writeEpochs handles a failure
+		r.epochFile, _ = DecodeEpochs(raw)
 	}
 	// The names are sorted, so the segments come in offset order. Add each segment to the log as soon as
 	// it is open, so that the caller can close it after an error.
@@ -66,7 +71,7 @@ func (r *recoverer) examine(names []string, open func(string) (vfs.File, error))
 
 // extent sums up what the scan has found so far.
 func (r *recoverer) extent() Extent {
-	e := Extent{Segments: len(r.log.segments), End: r.next, Epochs: r.epochs, Committed: r.safe}
+	e := Extent{Segments: len(r.log.segments), End: r.next, Epochs: r.epochs, Committed: r.safe, EpochFile: r.epochFile}
 	if e.Segments > 0 {
 		e.Start = r.log.segments[0].base
 	}
@@ -239,6 +244,9 @@ func (r *recoverer) judge() error {
 	}
 	if epoch, wrong := e.ContradictsCommitted(); wrong {
 		return fault(LogCorrupt, "%s holds epoch %d before offset %d, where epoch %d was committed", dir, epoch, r.safe.Offset, r.safe.Epoch)
+	}
+	if epoch, wrong := e.ContradictsEpochFile(); wrong {
+		return fault(LogCorrupt, "%s begins in epoch %d at offset %d, where %s has epoch %d", dir, e.Epochs[0].Epoch, e.Start, EpochFile, epoch)
 	}
 	if !e.LacksSnapshot() {
 		return nil

@@ -57,6 +57,11 @@ func (l *logVerifier) checkEpochs() {
 	if l.damaged || !l.ran() {
 		return
 	}
+	if epoch, wrong := l.extent().ContradictsEpochFile(); wrong {
+		l.damage(storage.SegmentName(l.Start), doReplace, "begins in epoch %d, where %s has epoch %d", l.Epochs[0].Epoch, storage.EpochFile, epoch)
+		return
+	}
+
 	settled := l.Start // epochs that begin before this offset must be in the file
 	if l.Committed != nil {
 		settled = l.Committed.Offset

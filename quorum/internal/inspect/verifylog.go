@@ -93,7 +93,7 @@ func (l *logVerifier) run() error {
 // extent sums up what has been read so far, for the rules of package storage.
 func (l *logVerifier) extent() storage.Extent {
 	newest, _ := l.newest()
-	e := storage.Extent{Segments: l.Segments, Start: l.Start, End: l.End, Epochs: l.Epochs, Snapshot: newest.id}
+	e := storage.Extent{Segments: l.Segments, Start: l.Start, End: l.End, Epochs: l.Epochs, Snapshot: newest.id, EpochFile: l.epochFile}
 	if l.Committed != nil {
 		e.Committed = *l.Committed
 	}
