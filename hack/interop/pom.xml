@@ -36,7 +36,7 @@
       <artifactId>kafka-tools</artifactId>
       <version>${kafka.version}</version>
     </dependency>
-    <dependency> <!-- the recipe in docs/recipes.md -->
+    <dependency> <!-- the recipe in docs/kafka-compatibility.md -->
       <groupId>io.kcache</groupId>
       <artifactId>kcache</artifactId>
       <version>5.2.3</version>

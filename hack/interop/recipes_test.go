@@ -22,10 +22,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// recipe returns the first code block of a language in docs/recipes.md.
-func recipe(t *testing.T, language string) string {
+// recipe returns the first code block of a language in a page of docs.
+func recipe(t *testing.T, page, language string) string {
 	t.Helper()
-	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(readFile(t, "../../docs/recipes.md"))[1]
+	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(readFile(t, "../../docs/"+page))[1]
 }
 
 func putFile(t *testing.T, name, text string) {
@@ -38,7 +38,7 @@ func putFile(t *testing.T, name, text string) {
 func TestTraefikServesRoutesFromGit(t *testing.T) {
 	const example = "../../docs/examples/traefik/"
 	deployment := readFile(t, example+"app/deployment.yaml")
-	for line := range strings.Lines(recipe(t, "yaml")) {
+	for line := range strings.Lines(recipe(t, "recipes.md", "yaml")) {
 		if !strings.Contains(deployment, line) {
 			t.Errorf("the manual's sidecar differs from the example in %q", line)
 		}
@@ -141,7 +141,7 @@ func TestKcacheRunsOnItsDefaults(t *testing.T) {
 	inTurn(t, asking)
 	d := startDev(t, "--topic", "_cache")
 	source := writeFile(t, "Recipe.java", "import io.kcache.*; import java.util.Map; import org.apache.kafka.common.serialization.Serdes;",
-		"class Recipe { public static void main(String[] args) throws Exception {", recipe(t, "java"), "} }")
+		"class Recipe { public static void main(String[] args) throws Exception {", recipe(t, "kafka-compatibility.md", "java"), "} }")
 	append(program{"env", "BOOTSTRAP=" + d.bootstrap}, java()...).output(t, source)
 	if got := quorum().output(t, "list", "--bootstrap", d.bootstrap); got != "greeting\thello\n" {
 		t.Errorf("quorum list printed %q", got)

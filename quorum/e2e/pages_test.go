@@ -92,7 +92,7 @@ func TestPageRecipes(t *testing.T) {
 		return
 	}
 	term := openTerminal(t, "recipes", t.TempDir())
-	for _, b := range blocksOf(t, "recipes.md", "\n## From Git to files on Kubernetes\n") {
+	for _, b := range blocksOf(t, "recipes.md", "\n## Try it without Kubernetes\n") {
 		if strings.Contains(b.script, "nginx") {
 			continue // it is a container's command
 		}

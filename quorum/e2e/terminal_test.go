@@ -31,17 +31,15 @@ var (
 	varying = regexp.MustCompile(`directory [\w-]{22}|offset \d+`)
 )
 
-// blocksOf returns the blocks of a page in docs, up to a heading if that is not empty.
-func blocksOf(t *testing.T, name, until string) []block {
+// blocksOf returns the blocks of a page in docs, after a heading if that is not empty.
+func blocksOf(t *testing.T, name, from string) []block {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join("../../docs", name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	page := listIndent.ReplaceAllString(string(content), "")
-	if until != "" {
-		page, _, _ = strings.Cut(page, until)
-	}
+	_, page, _ = strings.Cut(page, from)
 	var blocks []block
 	for _, at := range fencedBlock.FindAllStringSubmatchIndex(page, -1) {
 		headings := sectionHeading.FindAllStringSubmatch(page[:at[0]], -1)
