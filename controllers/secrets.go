@@ -41,6 +41,8 @@ func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (e
 	read := cachedSecrets{at: s.obs.Now, live: map[string]*corev1.Secret{}}
 	if kept := r.quorums.get(s.mq).secrets; kept != nil && s.cached && s.obs.Now.Sub(kept.at).Abs() < r.interval(secretsCacheTTL) {
 		read = cachedSecrets{at: kept.at, live: maps.Clone(kept.live)}
+		// Ask again for the missing ones, because the quorum must not stall for a Secret that has just appeared.
+		maps.DeleteFunc(read.live, func(_ string, secret *corev1.Secret) bool { return secret == nil })
 	}
 	sec.live = read.live
 	if err := r.readSecret(ctx, s, access.AuthoritySecret(s.mq.Name)); err != nil {

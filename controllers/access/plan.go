@@ -102,6 +102,7 @@ func (r *Record) update(f Facts) error {
 		return err
 	}
 	r.updateServerCertificate(f)
+	r.updateMissing(f)
 	return r.updateAuthorities(f)
 }
 

@@ -311,7 +311,7 @@ func TestAddingAUserKeepsApp(t *testing.T) {
 func TestUserSuppliedPassword(t *testing.T) {
 	w := secured(t)
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "own", Role: v1alpha1.UserRead, PasswordSecretName: new("mine")}}
-	w.until(v1alpha1.ReasonInvalidSecret, spreads)
+	w.until(v1alpha1.ReasonInvalidSecret, issueTimeout+tick)
 	for _, p := range []Password{{"first\n", "1"}, {`a"b\c`, "2"}} {
 		w.Passwords["own"] = p
 		w.await("its version in the status", spreads, func() bool { return w.plan.Status.Passwords["own"] == p.Version })

@@ -19,8 +19,8 @@ type Record struct {
 	Authorities []*authority       `json:"authorities"` // the oldest first
 	Users       map[string]*user   `json:"users"`
 	Server      *serverCertificate `json:"server,omitempty"`
-	// ServerAwaited is the time since which the operator has been waiting for the first server certificate.
-	ServerAwaited time.Time `json:"serverAwaited,omitzero"`
+	// MissingSince says since when each Secret that the spec names has been missing.
+	MissingSince map[string]time.Time `json:"missingSince,omitempty"`
 	// Secrets names the Secrets that may exist. The operator is not allowed to list Secrets, so it needs this
 	// list to find those that it must delete.
 	Secrets []string `json:"secrets"`

@@ -62,12 +62,14 @@ func (r *Record) report(f Facts, s propagation) Plan {
 func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	given := true
 	for _, u := range Users(&f.Spec) {
-		if u.PasswordSecretName != nil && f.chosen(u.Name) == "" {
+		switch name := u.PasswordSecretName; {
+		case name == nil, f.chosen(u.Name) != "":
+			given = given && r.Users[u.Name].Delivered
+		case !r.awaits(f, *name):
 			return v1alpha1.ReasonInvalidSecret,
-				fmt.Sprintf("Secret %s has no valid password for user %s: its key %s must hold 1 to 512 printable ASCII characters "+
-					"without spaces", *u.PasswordSecretName, u.Name, PasswordKey)
+				fmt.Sprintf("Secret %s has no valid password for user %s: it must exist, and its key %s must hold 1 to 512 printable "+
+					"ASCII characters without spaces", *name, u.Name, PasswordKey)
 		}
-		given = given && r.Users[u.Name].Delivered
 	}
 	serverReason, serverMessage := r.serverCertificateProblem(f)
 	if serverReason != "" && serverReason != v1alpha1.ReasonMoving { // a wait must not hide the stalls below
@@ -78,6 +80,7 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	tooOld := f.members(func(m Member) bool { return m.Mounts && m.Responds && m.Access == nil })
 	expired := f.members(func(m Member) bool { return m.Access != nil && f.Now.After(m.Access.CertificateEnds) })
 	uncovered := uncoveredHost(f)
+	awaited := r.awaitedSecret(f)
 	switch {
 	case f.goal() == identity.StepPlain && r.Step == identity.StepPlain && (!s.behind || len(tooOld)+len(f.unmounted()) > 0):
 		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
@@ -93,6 +96,8 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	case len(expired) > 0:
 		return v1alpha1.ReasonCertificateExpired,
 			fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", f.named(expired))
+	case awaited != "" && len(s.late) == 0:
+		return v1alpha1.ReasonMoving, awaited
 	case serverReason != "" && len(s.late) == 0:
 		return serverReason, serverMessage
 	case len(f.unmounted()) > 0:

@@ -73,21 +73,11 @@ func (r *Record) updateServerCertificate(f Facts) {
 	if f.Spec.ServerCertificateSecretName == nil {
 		r.Server = nil
 	} else if s, leaf, err := parseServerCertificate(f.ServerSecret); err == nil {
-		if reason, _ := leafProblem(f, leaf); reason == "" {
+		if reason, _ := r.leafProblem(f, leaf); reason == "" {
 			r.Server = s
 		}
 	}
-	switch {
-	case f.Spec.ServerCertificateSecretName == nil, r.Server != nil:
-		r.ServerAwaited = time.Time{}
-	case r.ServerAwaited.IsZero():
-		r.ServerAwaited = f.Now
-	}
 }
-
-// issueTimeout is how long a missing Secret is not an error. A cert-manager Certificate is usually applied
-// together with the quorum, and its Secret appears a little later.
-const issueTimeout = 5 * time.Minute
 
 // issuerSkewMax is how far in the future a certificate's validity may start without being an error.
 const issuerSkewMax = 5 * time.Minute
@@ -95,35 +85,32 @@ const issuerSkewMax = 5 * time.Minute
 // serverCertificateProblem returns the reason why clients cannot use the user's certificate, if any.
 func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 	name := f.Spec.ServerCertificateSecretName
-	if name == nil {
+	if name == nil || r.awaits(f, *name) {
 		return "", ""
 	}
+
 	_, leaf, err := parseServerCertificate(f.ServerSecret)
-	switch {
-	case f.ServerSecret == nil && f.Now.Sub(r.ServerAwaited) < issueTimeout:
-		return v1alpha1.ReasonMoving, fmt.Sprintf("waiting for Secret %s of serverCertificateSecretName to be created", *name)
-	case err != nil:
+	if err != nil {
 		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s of serverCertificateSecretName cannot be used: %v", *name, err)
 	}
-	return leafProblem(f, leaf)
+	return r.leafProblem(f, leaf)
 }
 
 // leafProblem returns the reason why every client would reject the user's certificate now, if any.
 // The reason is Moving if the certificate may soon be usable as it is.
-func leafProblem(f Facts, leaf *x509.Certificate) (reason, message string) {
+func (r *Record) leafProblem(f Facts, leaf *x509.Certificate) (reason, message string) {
 	subject := "the certificate in Secret " + *f.Spec.ServerCertificateSecretName
 	start := leaf.NotBefore.UTC().Format(time.RFC3339)
 	hostsKnown := len(f.Members) > 0 && !f.ExternalPending
-	covered := slices.ContainsFunc(f.Members, func(m Member) bool {
-		return slices.ContainsFunc(m.Hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil })
-	})
+	covered := r.fits(f, leaf)
 
 	switch {
 	case f.Now.After(leaf.NotAfter):
 		return v1alpha1.ReasonCertificateExpired,
 			fmt.Sprintf("%s expired at %s: renew it", subject, leaf.NotAfter.UTC().Format(time.RFC3339))
 	case !covered && hostsKnown:
-		return v1alpha1.ReasonInvalidSecret, subject + " covers none of the quorum's host names: " +
+		return v1alpha1.ReasonInvalidSecret, subject + " covers none of the quorum's host names " +
+			"(localhost and names without the namespace do not count): " +
 			"add them to the certificate, or add the name that clients use to security.dnsNames"
 	case leaf.NotBefore.Sub(f.Now) > issuerSkewMax:
 		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("%s is not valid before %s, so members get it only then: "+
@@ -134,6 +121,48 @@ func leafProblem(f Facts, leaf *x509.Certificate) (reason, message string) {
 		return v1alpha1.ReasonMoving, subject + " covers none of the quorum's host names so far; waiting for its other addresses"
 	}
 	return "", ""
+}
+
+// fits reports whether a certificate is for this quorum. Another environment's certificate may have the generic
+// hosts too, so they count only where the certificate in use has no others, and no client can lose anything.
+func (r *Record) fits(f Facts, leaf *x509.Certificate) bool {
+	own, generic := f.hosts()
+	if coversAny(leaf, own) {
+		return true
+	}
+	if r.Server == nil || !coversAny(leaf, generic) {
+		return false
+	}
+
+	inUse, err := identity.ReadCertificates([]byte(r.Server.PEM))
+	return err == nil && !coversAny(inUse[0], own)
+}
+
+// hosts splits the members' hosts. A generic one counts as the quorum's own if the spec lists it.
+func (f Facts) hosts() (own, generic []string) {
+	for _, m := range f.Members {
+		for _, host := range m.Hosts {
+			listed := slices.Contains(m.External, host) || slices.Contains(f.Spec.DNSNames, host)
+			if f.isGeneric(host) && !listed {
+				generic = append(generic, host)
+			} else {
+				own = append(own, host)
+			}
+		}
+	}
+	return own, generic
+}
+
+// isGeneric reports whether a quorum of this name has the host in every namespace.
+func (f Facts) isGeneric(host string) bool {
+	loopback := host == "localhost" || host == "127.0.0.1"
+	service := strings.HasPrefix(host, f.Quorum+"-") && !strings.Contains(host, ".")
+	pod := strings.HasSuffix(host, "."+f.Quorum+"-peers")
+	return loopback || service || pod
+}
+
+func coversAny(leaf *x509.Certificate, hosts []string) bool {
+	return slices.ContainsFunc(hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil })
 }
 
 // uncoveredHost returns a host that clients are sent to, but that the user's certificate does not cover.

@@ -15,10 +15,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// tlsSecret returns a kubernetes.io/tls Secret with a certificate for host from another CA.
-func tlsSecret(host string, now time.Time) map[string][]byte {
+// tlsSecret returns a kubernetes.io/tls Secret with a certificate from another CA. Spaces separate the hosts.
+func tlsSecret(hosts string, now time.Time) map[string][]byte {
 	ca := must(identity.NewAuthority("company", now))
-	key, certificate := identity.SplitKeyPair(must(ca.Sign(identity.Name{Cluster: "company", Kind: identity.Voter}, []string{host}, now)))
+	key, certificate := identity.SplitKeyPair(must(ca.Sign(identity.Name{Cluster: "company", Kind: identity.Voter}, strings.Fields(hosts), now)))
 	return map[string][]byte{
 		corev1.TLSPrivateKeyKey: key, corev1.TLSCertKey: certificate, identity.AuthorityFile: identity.CertificatePEM(ca.Certificate.Raw),
 	}
@@ -56,7 +56,7 @@ func TestServerCertificateIsRenewedAndSurvivesItsSecret(t *testing.T) {
 	mismatched := tlsSecret("q", w.Now)
 	mismatched[corev1.TLSPrivateKeyKey] = last[corev1.TLSPrivateKeyKey]
 	for _, w.ServerSecret = range []map[string][]byte{nil, mismatched} {
-		w.run(3 * time.Minute)
+		w.run(issueTimeout)
 		w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
 		w.expectServed(last)
 	}
@@ -102,6 +102,16 @@ func TestABadCertificateReplacesNoWorkingOne(t *testing.T) {
 			reason:  v1alpha1.ReasonInvalidSecret,
 			remedy:  func(w *world) { w.Spec.DNSNames = []string{"alias"} }, // it is then incomplete
 		},
+		"other names and localhost": {
+			mistake: func(w *world) { w.ServerSecret = tlsSecret("staging localhost", w.Now) },
+			reason:  v1alpha1.ReasonInvalidSecret,
+			remedy:  func(w *world) { w.Spec.DNSNames = []string{"localhost"} },
+		},
+		"other names and localhost, which becomes the external host": {
+			mistake: func(w *world) { w.ServerSecret = tlsSecret("staging localhost", w.Now) },
+			reason:  v1alpha1.ReasonInvalidSecret,
+			remedy:  func(w *world) { w.externalHost = "localhost" },
+		},
 		"other names while an external address is pending": {
 			mistake: func(w *world) {
 				w.ServerSecret = tlsSecret("alias", w.Now)
@@ -126,6 +136,104 @@ func TestABadCertificateReplacesNoWorkingOne(t *testing.T) {
 				w.expectServed(w.ServerSecret)
 			})
 		}
+	}
+}
+
+// An earlier operator has adopted a certificate that this one would refuse.
+func TestACertificateInUseWithOnlyGenericHostsStaysAndIsRenewed(t *testing.T) {
+	w := servingOwnCertificate(t)
+	w.ServerSecret = tlsSecret("localhost", w.Now)
+	w.editRecord(func(r *Record) {
+		r.Server, _, _ = parseServerCertificate(w.ServerSecret)
+	})
+
+	for range 2 {
+		w.runWithoutStall(3*time.Minute, func() {})
+		w.expectServed(w.ServerSecret)
+		w.ServerSecret = tlsSecret("localhost", w.Now)
+	}
+
+	w.ServerSecret = tlsSecret("staging", w.Now)
+	w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
+}
+
+// runWithoutStall calls check after each tick.
+func (w *world) runWithoutStall(d time.Duration, check func()) {
+	w.Helper()
+	healthy := []string{v1alpha1.ReasonSecured, v1alpha1.ReasonMoving, v1alpha1.ReasonCertificateIncomplete}
+	for range d / tick {
+		if w.tick(); w.plan.Overdue || !slices.Contains(healthy, w.plan.Reason) {
+			w.Fatalf("the quorum stalls with %s: %s", w.plan.Reason, w.plan.Message)
+		}
+		check()
+	}
+}
+
+// These are the steps in docs/security.md. The clients trust only the issuer.
+func TestMovingToNewHostNamesFailsNoHandshake(t *testing.T) {
+	w := secured(t)
+	w.externalHost = "q-{member}.old.example"
+	w.Spec.ServerCertificateSecretName = new("company")
+	w.ServerSecret = tlsSecret("*.old.example", w.Now)
+	w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+
+	for i, step := range []func(){
+		func() { w.ServerSecret = tlsSecret("*.old.example *.new.example", w.Now) },
+		func() { w.externalHost = "q-{member}.new.example" },
+		func() { w.ServerSecret = tlsSecret("*.new.example", w.Now) },
+	} {
+		step()
+		w.runWithoutStall(3*time.Minute, func() {
+			for _, p := range w.pods {
+				if err := must(identity.ReadCertificates(p.files.serverPEM))[0].VerifyHostname(w.externalHostOf(p)); err != nil {
+					t.Fatalf("in step %d, a client rejects member %d: %v", i+1, p.id, err)
+				}
+			}
+		})
+
+		w.until(v1alpha1.ReasonSecured, tick)
+		w.expectServed(w.ServerSecret)
+	}
+}
+
+func TestEachNewlyNamedSecretHasFiveMinutesToAppear(t *testing.T) {
+	for field, c := range map[string]struct {
+		name   func(w *world, secret string)
+		create func(w *world)
+	}{
+		"serverCertificateSecretName": {
+			name: func(w *world, secret string) {
+				w.Spec.ServerCertificateSecretName = &secret
+				w.ServerSecret = nil
+			},
+			create: func(w *world) { w.ServerSecret = tlsSecret("q", w.Now) },
+		},
+		"passwordSecretName": {
+			name: func(w *world, secret string) {
+				w.Spec.Users = []v1alpha1.UserSpec{{Name: "own", Role: v1alpha1.UserRead, PasswordSecretName: &secret}}
+			},
+			create: func(w *world) { w.Passwords["own"] = Password{Text: "secret", Version: "1"} },
+		},
+	} {
+		t.Run(field, func(t *testing.T) {
+			w := servingOwnCertificate(t)
+			working := w.ServerSecret
+
+			for _, secret := range []string{"mistyped", "corrected"} {
+				c.name(w, secret)
+				w.runWithoutStall(5*time.Minute, func() {
+					if !strings.Contains(w.plan.Message, "waiting for Secret "+secret) {
+						t.Fatalf("got %s: %s, want the wait for Secret %s", w.plan.Reason, w.plan.Message, secret)
+					}
+					w.expectServed(working)
+				})
+				w.until(v1alpha1.ReasonInvalidSecret, tick)
+			}
+
+			c.create(w)
+			w.until(v1alpha1.ReasonSecured, 5*time.Minute)
+			w.expectServed(w.ServerSecret)
+		})
 	}
 }
 

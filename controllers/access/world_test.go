@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +32,8 @@ type world struct {
 	cutOff   bool   // members or clients are currently allowed to be cut off
 	clientCA []byte // ca.crt of a client that never rereads its Secret; nil if there is no such client
 	writes   int
+
+	externalHost string // spec.external.host, or ""
 }
 
 type pod struct {
@@ -49,6 +53,7 @@ type files struct {
 	*identity.Access
 	generation string
 	server     string // generation of the server certificate
+	serverPEM  []byte
 	chain      []*x509.Certificate
 	trust      identity.Trust
 }
@@ -144,12 +149,19 @@ func (w *world) tick() {
 	}
 }
 
+func (w *world) externalHostOf(p *pod) string {
+	return strings.ReplaceAll(w.externalHost, "{member}", strconv.Itoa(int(p.id)))
+}
+
 // reconcile runs the operator once, and reports whether all writes were made.
 func (w *world) reconcile() bool {
 	f := w.Facts
 	f.Secrets, f.Confirmed = maps.Clone(w.Secrets), w.plan.Status.UpToDate
 	for _, p := range w.pods {
-		f.Members = append(f.Members, Member{NodeID: p.id, Hosts: append([]string{"q"}, w.Spec.DNSNames...), Internal: "q", HasPod: p.exists, Mounts: p.files != nil})
+		m := Member{NodeID: p.id, Internal: "q", HasPod: p.exists, Mounts: p.files != nil}
+		m.External = strings.Fields(w.externalHostOf(p))
+		m.Hosts = slices.Concat([]string{"q", "localhost"}, w.Spec.DNSNames, m.External)
+		f.Members = append(f.Members, m)
 	}
 	if w.backup {
 		f.Members = append(f.Members, Member{NodeID: v1alpha1.BackupNodeID, Hosts: []string{"q"}})
@@ -190,6 +202,7 @@ func (w *world) read(s Secret) *files {
 	return &files{
 		Access:     must(identity.ParseAccess(must(config.ReadProperties(s.Data[identity.AccessFile])))),
 		server:     identity.ServerGeneration(s.Data[identity.ServerFile]),
+		serverPEM:  s.Data[identity.ServerFile],
 		generation: generation(s.Data), chain: must(identity.ReadCertificates(s.Data[identity.MemberFile])),
 		trust: identity.Trust{Cluster: w.Cluster, Authorities: must(identity.ReadCertificates(s.Data[identity.AuthorityFile]))},
 	}

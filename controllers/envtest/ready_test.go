@@ -232,7 +232,7 @@ var _ = Describe("Ready", func() {
 		}
 	}, SpecTimeout(5*time.Minute), slow)
 
-	It("waits for a new security mode and for a new user, and stalls without a password", long, func(ctx SpecContext) {
+	It("waits for a new security mode and for a new user, and stalls for an invalid password", long, func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		plaintext := uidsOf(ctx, mq)
@@ -247,11 +247,21 @@ var _ = Describe("Ready", func() {
 		Expect(ping(ctx, mq)).NotTo(Succeed(), "plaintext")
 
 		Expect(patchSpec(ctx, mq, `security: {users: [{name: ops, role: Read, passwordSecretName: ops}]}`)).To(Succeed())
+		Eventually(ctx, func() *metav1.Condition {
+			Expect(c.Get(ctx, client.ObjectKeyFromObject(mq), mq)).To(Succeed())
+			Expect(meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled)).To(BeNil())
+			return meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
+		}).Should(HaveField("Message", ContainSubstring("waiting for Secret ops")))
+
+		password := &corev1.Secret{
+			ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "ops"}, StringData: map[string]string{"password": "correct horse"},
+		}
+		Expect(c.Create(ctx, password)).To(Succeed())
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidSecret)).To(ContainSubstring("Secret ops"))
 		eventuallyEvents(ctx, mq, v1alpha1.ReasonInvalidSecret).ShouldNot(BeEmpty())
-		Expect(c.Create(ctx, &corev1.Secret{
-			ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "ops"}, StringData: map[string]string{"password": "correct-horse"},
-		})).To(Succeed())
+
+		password.StringData = map[string]string{"password": "correct-horse"}
+		Expect(c.Update(ctx, password)).To(Succeed())
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 })

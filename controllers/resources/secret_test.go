@@ -4,9 +4,11 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/access"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
@@ -40,5 +42,38 @@ func TestNames(t *testing.T) {
 	}
 	if !identity.Names(chain[0], name, hosts) {
 		t.Error("the operator would recreate it in every reconcile")
+	}
+}
+
+// Package access decides this by the form of a name, so it must know each form that CertificateHosts returns.
+func TestOnlyACertificateForTheQuorumsOwnNamespaceIsAdopted(t *testing.T) {
+	now := time.Now()
+	issuer, err := identity.NewAuthority("company", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
+	for namespace, want := range map[string]bool{"shop": true, "staging": false} {
+		subject := mq.DeepCopy()
+		subject.Namespace = namespace
+		pair, err := issuer.Sign(identity.Name{Cluster: "company", Kind: identity.Voter}, CertificateHosts(subject, 0), now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, certificate := identity.SplitKeyPair(pair)
+
+		p, err := access.Next(access.Facts{
+			Now: now, Quorum: mq.Name, Cluster: "cluster",
+			Spec:         v1alpha1.SecuritySpec{Mode: new(v1alpha1.ModeTLS), ServerCertificateSecretName: new("company")},
+			Members:      []access.Member{{Hosts: CertificateHosts(mq, 0), Internal: Host(mq, 0)}},
+			ServerSecret: map[string][]byte{corev1.TLSPrivateKeyKey: key, corev1.TLSCertKey: certificate},
+		}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Status.ServerCertificateEnds != nil; got != want {
+			t.Errorf("a certificate for namespace %s is adopted: %t, want %t (%s)", namespace, got, want, p.Message)
+		}
 	}
 }
