@@ -129,6 +129,7 @@ type modelPod struct {
 	caughtUp time.Time
 	wasReady bool
 	crashed  time.Time // when its process last exited
+	readOnly bool      // its mount of the volume is read-only
 	// staleUntil is the time until which its readiness does not change, because its kubelet has stopped.
 	staleUntil time.Time
 }
@@ -371,6 +372,9 @@ func (m *model) kubelet() {
 			p.Node, p.Problem = "n", ""
 		case m.bad[p.Revision] || m.noImage[id]:
 			p.Problem = "ImagePullBackOff"
+		case p.readOnly:
+			p.Running = false
+			p.Problem, p.ErrorCode = "CrashLoopBackOff", "NOT_WRITABLE"
 		case c.foreign:
 			p.Problem, p.ErrorCode = "CrashLoopBackOff", "CLUSTER_ID_MISMATCH"
 		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second+m.startTakes && m.now.Sub(p.crashed) >= 2*time.Second:

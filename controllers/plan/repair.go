@@ -89,9 +89,11 @@ func (o Observation) starting(p *Pod) bool {
 }
 
 // mayReplaceBroken reports whether the wanted revision is stored and has not already broken another
-// member. A corrected spec is a new revision, which has broken no member yet.
+// member. A corrected spec is a new revision, which has broken no member yet. A Pod that already has the
+// wanted revision does not spread it, and may need only a new mount of its volume.
 func mayReplaceBroken(o Observation, next member) bool {
-	if !revisionStored(o) || revisionFailsElsewhere(o, next) {
+	spreadsFailure := o.onOldRevision(next.pod) && revisionFailsElsewhere(o, next)
+	if !revisionStored(o) || spreadsFailure {
 		return false
 	}
 	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) && !o.overQuota(m) })

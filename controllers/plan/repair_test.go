@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -41,4 +43,81 @@ func TestMajorityThatDoesNotStart(t *testing.T) {
 		"for a moment": {o: quiet(waiting("", 0, 2), created(now.Add(-time.Minute), 0, 2), noLeader), reason: v1alpha1.ReasonNoLeader},
 		"for an hour":  {o: quiet(waiting("", 0, 2), created(now.Add(-time.Hour), 0, 2), noLeader), reason: v1alpha1.ReasonMemberNotReady, stalled: true},
 	})
+}
+
+// After an outage of the storage, only a new Pod mounts its volume for writing again.
+func TestARequestedRestartReplacesEachCrashingPodOnce(t *testing.T) {
+	for _, c := range []struct {
+		voters  int
+		broken  []int32
+		lasting bool // the new Pods crash too
+	}{
+		{voters: 3, broken: []int32{0, 1, 2, 1000}},
+		{voters: 3, broken: []int32{0, 1, 2, 1000}, lasting: true},
+		{voters: 5, broken: []int32{1, 3}},
+		{voters: 5, broken: []int32{0, 1, 2, 3}},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			m := environment{}.runningQuorum(c.voters, 1)
+			m.fail = t.Fatalf
+			outage := true
+			pass := func() {
+				for range 200 {
+					for _, id := range c.broken {
+						if p := m.pods[id]; p != nil && outage {
+							p.readOnly = true
+						}
+					}
+					m.tick()
+					m.reconcile(everything)
+				}
+			}
+
+			pass()
+			before := maps.Clone(m.podsCreated)
+			outage = c.lasting
+			m.want.RestartedAt = m.now
+			pass()
+
+			for id, created := range m.podsCreated {
+				if got := created - before[id]; got != 1 {
+					t.Errorf("member %d got %d new Pods, want 1", id, got)
+				}
+			}
+			if m.status.Stalled != c.lasting || Done(m.status.Reason) == c.lasting {
+				t.Errorf("got %+v, want a stall: %t", m.status.Finding, c.lasting)
+			}
+		})
+	}
+}
+
+func TestARequestedRestartDoesNotSpreadABadRevision(t *testing.T) {
+	m := environment{}.runningQuorum(3, 0)
+	m.fail = t.Fatalf
+	m.revision = "bad"
+	m.bad["bad"] = true
+	for range 100 {
+		m.reconcile(everything)
+	}
+
+	for _, p := range m.pods {
+		p.readOnly = true
+	}
+	m.want.RestartedAt = m.now
+	for range 200 {
+		m.reconcile(everything)
+
+		updated := 0
+		for _, p := range m.pods {
+			if p.Revision == "bad" {
+				updated++
+			}
+		}
+		if updated > 1 {
+			t.Fatalf("%d members have the bad revision\n%s", updated, m)
+		}
+	}
+	if !m.status.Stalled {
+		t.Errorf("got %+v, want a stall", m.status.Finding)
+	}
 }
