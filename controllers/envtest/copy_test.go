@@ -32,7 +32,8 @@ var _ = Describe("A copy in another namespace", func() {
 
 		startOperator(ctx, copied.Namespace)
 		Expect(expectStalled(ctx, copied, v1alpha1.ReasonIdentityConflict)).To(And(
-			ContainSubstring("restore it into namespace "+original.Namespace), ContainSubstring("spec.restore.from")))
+			ContainSubstring("restore it into namespace "+original.Namespace), ContainSubstring("spec.restore.from"),
+			HaveSuffix("kubectl delete configmap,controllerrevision -n "+copied.Namespace+" -l kraft-operator.io/quorum=q")))
 		members := func() any { return membersOf(ctx, copied) }
 		Eventually(members).WithContext(ctx).Should(BeEmpty())
 		Consistently(members).WithContext(ctx).WithTimeout(time.Second).Should(BeEmpty())

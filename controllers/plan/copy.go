@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
 // stopCopy is the step of a quorum that a backup tool has restored into another namespace. Its
@@ -28,11 +29,16 @@ func stopCopy(o Observation) Step {
 		actions = append(actions, stop)
 	}
 
+	// The revisions mark the quorum as a copy, and the ConfigMaps have the original's addresses too.
+	deleteLeftovers := shellquote.Command("kubectl delete configmap,controllerrevision -n %s -l %s=%s",
+		o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name)
 	return Finding{
 		Subject: Subject{Check: "Identity"}, Reason: v1alpha1.ReasonIdentityConflict,
 		Stalled: true, ExplainsOutage: true, Again: pollQuiet,
 		Message: fmt.Sprintf("this is a copy of a quorum in namespace %[1]s, and its members would join that quorum, "+
-			"so the operator stops its Pods and keeps its PVCs. If the original is lost, restore it into namespace %[1]s. "+
-			"For a second quorum, clone the original's backup into an empty namespace with spec.restore.from", o.CopiedFrom),
+			"so the operator stops its Pods and keeps its PVCs. If the original is lost, you can restore it into namespace %[1]s. "+
+			"For a new quorum or a clone (spec.restore.from) in this namespace, first delete the copy's PVCs. "+
+			"You may keep them only if the original is gone for good. To free this namespace, then run: %[2]s",
+			o.CopiedFrom, deleteLeftovers),
 	}.step(actions...)
 }

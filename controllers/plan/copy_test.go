@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -33,4 +34,15 @@ func TestACopyIsOnlyStopped(t *testing.T) {
 		"terminating Pods":            copyWith(terminating(0, 1, 2, 1000)),
 		"no Pods":                     copyWith(noPod(0, 1, 2, 1000)),
 	})
+}
+
+// Without the namespace, the command could delete the original's objects.
+func TestACopyNamesItsWayOut(t *testing.T) {
+	o := build(3, 0, want(func(w *Want) { w.Namespace = "drill" }))
+	o.CopiedFrom = "production"
+
+	const command = "run: kubectl delete configmap,controllerrevision -n drill -l kraft-operator.io/quorum=orders"
+	if got := Next(o).Message; !strings.HasSuffix(got, command) || !strings.Contains(got, "only if the original is gone for good") {
+		t.Errorf("got %q, want the warning about the PVCs, and %q", got, command)
+	}
 }
