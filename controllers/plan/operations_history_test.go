@@ -18,6 +18,12 @@ func TestOperationHistories(t *testing.T) {
 	playAll(t, longHistories(), func(seed uint64) string { return playOperations(seed, func(*model) {}) })
 }
 
+func TestOperationHistoryInWhichTheWayBackIsCutOff(t *testing.T) {
+	if failure := playOperations(53490, func(*model) {}); failure != "" {
+		t.Error(failure)
+	}
+}
+
 func TestPlantedBugsInOperationsAreFound(t *testing.T) {
 	blind := func(hide change) func(*model) {
 		return func(m *model) {

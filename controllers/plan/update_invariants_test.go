@@ -151,7 +151,9 @@ func (m *model) checkRevert(o Observation, s Step, old []int32) {
 	id, stops := stopped(disruption(s))
 	// While the handoff waits for DNS caches, the operator still replaces Pods that do not run.
 	restarts := stops && !m.claimOf(id).Parked && (m.pods[id].Running || m.want.DNSCacheTTL == 0)
-	wayBack := slices.ContainsFunc(m.voters(), func(e entry) bool { return m.couldLead(e.id) && !slices.Contains(old, e.id) })
+	wayBack := slices.ContainsFunc(m.voters(), func(e entry) bool {
+		return m.couldLead(e.id) && !m.isCut(e.id) && !slices.Contains(old, e.id) // handOff fails for a voter that is cut off
+	})
 	repeats := m.update.handedBack && o.Memory.LeaderChanges <= maxLeaderChanges
 	if restarts && wayBack && (!m.update.handoffRequested || repeats) {
 		m.fail("a revert does not hand back before it restarts member %d\n%s", id, m)
