@@ -128,9 +128,11 @@ func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 		v1alpha1.ReasonVolumeNotGrown, v1alpha1.ReasonVolumeNotModified, v1alpha1.ReasonDisruptionBudget,
 	}
 	stalled := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionStalled)
-	stalledInWait := stalled != nil && stalled.ObservedGeneration == mq.Generation && mq.Status.WaitingSince != nil
+	isCurrent := stalled != nil && stalled.ObservedGeneration == mq.Generation
+	overdue := mq.Status.Stall != nil && plan.Check(mq.Status.Stall.Check).OfWait()
+	behindWait := mq.Status.WaitingSince != nil && mq.Status.FailingSince == nil // the planner shows only that wait
 	switch {
-	case stalledInWait && mq.Status.FailingSince == nil:
+	case isCurrent && (overdue || behindWait):
 		e.Reason = stalled.Reason
 		e.Message = stalled.Message
 		e.Stalled = true

@@ -42,13 +42,17 @@ func TestExplainTellsHowToEndAPause(t *testing.T) {
 }
 
 func TestExplainReportsAnOverdueWait(t *testing.T) {
-	mq := &v1alpha1.MetadataQuorum{}
-	mq.Status.WaitingSince = &metav1.Time{}
-	mq.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionStalled, Reason: v1alpha1.ReasonClaimDeleting, Message: "no progress"}}
+	for name, status := range map[string]v1alpha1.MetadataQuorumStatus{
+		"during the wait":         {WaitingSince: &metav1.Time{}},
+		"while its cause remains": {Stall: &v1alpha1.StallStatus{Check: "HeldClaim"}},
+	} {
+		mq := &v1alpha1.MetadataQuorum{Status: status}
+		mq.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionStalled, Reason: v1alpha1.ReasonClaimDeleting, Message: "no progress"}}
 
-	e := &explanation{Reason: v1alpha1.ReasonReplacingVoter}
-	e.compareWith(mq)
-	if !e.Stalled || e.Message != "no progress" {
-		t.Errorf("got %+v, want the stall in the status", e)
+		e := &explanation{Reason: v1alpha1.ReasonReplacingVoter}
+		e.compareWith(mq)
+		if !e.Stalled || e.Message != "no progress" {
+			t.Errorf("%s: got %+v, want the stall in the status", name, e)
+		}
 	}
 }

@@ -22,9 +22,8 @@ const (
 	checkNames      Check = "Names"        // see nameConflict
 	checkKeptClaim  Check = "PendingClaim" // see keptClaim
 
-	checkWait           Check = "Wait"           // a wait is overdue, and none of waitCauses explains it
-	checkRoutine        Check = "Routine"        // no rule applies, but a routine action is due again and again
-	checkSilentFollower Check = "SilentFollower" // see waitCauses
+	checkWait    Check = "Wait"    // a wait is overdue, and none of waitCauses explains it
+	checkRoutine Check = "Routine" // no rule applies, but a routine action is due again and again
 
 	checkMember      Check = "Member"      // the member's Pod, or the Pod that prepares its PVC, has failed
 	checkJoiner      Check = "Joiner"      // the member cannot become a voter
@@ -51,7 +50,8 @@ func recheck(o Observation, step Step, out Outcome) Finding {
 	switch {
 	case earlier.Check == CheckRequest:
 		now = recheckRequest(o, out)
-	case earlier.Check.ofWait(): // the function overdue has checked it
+	case earlier.Check.OfWait():
+		return recheckWait(o, step, earlier)
 	case o.Identity == nil: // the rules have checked everything that exists
 	case retrying(o, earlier):
 		now = Finding{Unknown: true, ExplainsOutage: earlier.Member < v1alpha1.FirstObserverID}

@@ -90,7 +90,7 @@ func (m *model) settle(bound int) {
 		if last = m.reconcile(everything); last.Reason == v1alpha1.ReasonUpToDate && len(last.Actions) == 0 && len(m.late) == 0 {
 			return
 		}
-		if m.status.Check.ofWait() {
+		if m.status.Check.OfWait() {
 			m.fail("not up to date, and stalled for a wait: %s\n%s", m.status.Message, m)
 		}
 		if idle++; len(last.Actions) > 0 {

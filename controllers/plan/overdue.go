@@ -29,12 +29,13 @@ var waitCauses = []waitCause{
 	{check: "TaintedNode", find: taintedNode, reasons: []string{v1alpha1.ReasonNodeCordoned}},
 	{check: "HeldClaim", find: heldClaim},
 	{check: "FailedVoter", find: failedVoter},
-	{check: checkSilentFollower, find: silentFollower, reasons: []string{
+	{check: "SilentFollower", find: silentFollower, reasons: []string{
 		v1alpha1.ReasonQuorumAtStake, v1alpha1.ReasonVoterLost, v1alpha1.ReasonNoCaughtUpSuccessor,
 	}},
 }
 
 // overdue returns the stall for a wait that has lasted longer than rollout.memberTimeout, or the zero value.
+// The clock only starts a stall. Once it has a cause, recheckWait keeps it.
 func overdue(o Observation, step Step, out Outcome) Finding {
 	limit := o.Want.MemberTimeout
 	if o.handoffRunning() && o.Memory.HandoffFailures == 0 {
@@ -52,15 +53,33 @@ func overdue(o Observation, step Step, out Outcome) Finding {
 	if since.IsZero() || o.Now.Sub(since) <= limit {
 		return Finding{}
 	}
+	return overdueStall(o, step, causeOfWait(o, step))
+}
 
-	cause := causeOfWait(o, step, out.Earlier)
+// recheckWait returns the stall of an overdue wait while its check still finds the cause. One that names no
+// cause has nothing to check, and lasts only as long as its wait.
+func recheckWait(o Observation, step Step, stall Finding) Finding {
+	c := stall.Check.waitCause()
+	if c == nil || Done(step.Reason) {
+		return Finding{}
+	}
+
+	cause := c.find(o)
+	if cause.Cause() == Absent {
+		return Finding{}
+	}
+	cause.Subject = stall.Subject
+	return overdueStall(o, step, cause)
+}
+
+func overdueStall(o Observation, step Step, cause Finding) Finding {
 	return Finding{
 		Subject: cause.Subject, Reason: cause.Reason, Stalled: true, ExplainsOutage: step.ExplainsOutage,
 		Message: fmt.Sprintf("no progress for more than %s (rollout.memberTimeout): %s", o.Want.MemberTimeout, cause.Message),
 	}
 }
 
-func causeOfWait(o Observation, step Step, earlier Finding) Finding {
+func causeOfWait(o Observation, step Step) Finding {
 	if step.Check == "" && len(step.Actions) > 0 {
 		return Finding{
 			Subject: Subject{Check: checkRoutine}, Reason: step.Reason,
@@ -70,56 +89,29 @@ func causeOfWait(o Observation, step Step, earlier Finding) Finding {
 	}
 
 	for _, c := range waitCauses {
-		explains := c.reasons == nil || slices.Contains(c.reasons, step.Reason) || c.check == earlier.Check
+		explains := c.reasons == nil || slices.Contains(c.reasons, step.Reason)
 		if f := c.find(o); explains && f.Reason != "" {
 			f.Subject = Subject{Check: c.check}
 			return f
 		}
 	}
 
-	if f := restartingAfterSilence(o, earlier); f.Reason != "" {
-		return f
-	}
-
-	look := shellquote.Command("kubectl describe pods,pvc -n %s -l %s=%s", o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name)
+	look := o.describeMembersCommand()
 	if v := o.View; v != nil && v.Leader >= 0 && (!v.Committed || !v.VotersCommitted || v.Change != nil) {
 		look = o.logsCommand(v.Leader)
 	}
 	return Finding{Subject: Subject{Check: checkWait}, Reason: step.Reason, Message: step.Message + ". To find out why, run: " + look}
 }
 
-// ofWait reports whether the check is that of an overdue wait.
-func (c Check) ofWait() bool {
-	return c == checkWait || c == checkRoutine ||
-		slices.ContainsFunc(waitCauses, func(cause waitCause) bool { return cause.check == c })
-}
+// OfWait reports whether the check is that of an overdue wait. Only the operator's status shows such a stall.
+func (c Check) OfWait() bool { return c == checkWait || c == checkRoutine || c.waitCause() != nil }
 
-// causeRemains reports whether the earlier stall is that of an overdue wait whose cause is still there.
-func causeRemains(o Observation, step Step, earlier Finding) bool {
-	if earlier.Check == checkSilentFollower && (step.Reason == v1alpha1.ReasonLeaderTrial || votersMatchSpec(o)) {
-		return false // a voter may still be silent, but no gate waits for it
+// waitCause returns the check's row in waitCauses, or nil.
+func (c Check) waitCause() *waitCause {
+	if i := slices.IndexFunc(waitCauses, func(cause waitCause) bool { return cause.check == c }); i >= 0 {
+		return &waitCauses[i]
 	}
-	return restartingAfterSilence(o, earlier).Reason != "" ||
-		slices.ContainsFunc(waitCauses, func(c waitCause) bool { return c.check == earlier.Check && c.find(o).Reason != "" })
-}
-
-// restartingAfterSilence keeps the stall for a silent follower while a voter restarts, because only its response
-// shows that the restart has helped.
-func restartingAfterSilence(o Observation, earlier Finding) Finding {
-	if earlier.Check != checkSilentFollower {
-		return Finding{}
-	}
-
-	for _, m := range voterSet(o) {
-		if !o.responds(m) {
-			return Finding{
-				Subject: Subject{Check: checkSilentFollower}, Reason: v1alpha1.ReasonQuorumAtStake,
-				Message: fmt.Sprintf("voter %s does not respond to the operator yet. To see whether its Pod starts, run: %s", o.podName(m.id),
-					shellquote.Command("kubectl describe pod -n %s %s", o.Want.Namespace, o.podName(m.id))),
-			}
-		}
-	}
-	return Finding{}
+	return nil
 }
 
 // votersMatchSpec reports whether no voter has to be restarted, added, removed or replaced.
@@ -164,13 +156,23 @@ func silentMajority(o Observation) Finding {
 	return Finding{Reason: v1alpha1.ReasonLeaderNotConfirmed, Message: "no majority confirms a leader. " + o.describeSilence(silent)}
 }
 
+// silentFollower also finds a voter that is not ready, because only its response shows that a restart has helped.
 func silentFollower(o Observation) Finding {
-	silent := silentVoters(o)
-	if len(silent) == 0 {
+	voters := voterSet(o)
+	absent := slices.IndexFunc(voters, func(m member) bool { return !o.responds(m) })
+	if absent < 0 || votersMatchSpec(o) {
 		return Finding{}
 	}
 
-	message := "too few voters confirm the leader for the next step. " + o.describeSilence(silent)
+	message := "too few voters confirm the leader for the next step. "
+	silent := silentVoters(o)
+	if len(silent) == 0 {
+		message += fmt.Sprintf("Voter %s is not ready, and does not respond to the operator. To find out why, run: %s",
+			o.podName(voters[absent].id), o.describeMembersCommand())
+		return Finding{Reason: v1alpha1.ReasonQuorumAtStake, Message: message}
+	}
+
+	message += o.describeSilence(silent)
 	// The rollout restarts such a voter by itself, unless it keeps that one for a revert.
 	if i := slices.IndexFunc(silent, func(m member) bool { return o.outdated(m.pod) && o.mayDeletePod(m) }); i >= 0 {
 		message += fmt.Sprintf(". The operator keeps %s on its revision as the way back. If the spec has its fix, run: %s",
@@ -290,6 +292,10 @@ func (o Observation) mayDeletePod(m member) bool {
 
 func (o Observation) deletePodCommand(m member) string {
 	return shellquote.Command("kubectl delete pod -n %s %s", o.Want.Namespace, m.pod.Name)
+}
+
+func (o Observation) describeMembersCommand() string {
+	return shellquote.Command("kubectl describe pods,pvc -n %s -l %s=%s", o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name)
 }
 
 func (o Observation) logsCommand(nodeID int32) string {

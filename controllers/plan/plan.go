@@ -79,14 +79,17 @@ func (o Observation) rules() []rule {
 	return runningRules
 }
 
-const namespaceDeleting = "the namespace is being deleted"
+const (
+	namespaceDeleting = "the namespace is being deleted"
+	resourceDeleting  = "the resource is being deleted, so the operator no longer manages its members. If that does not finish, " +
+		`check metadata.finalizers, and see "Delete a quorum" in docs/operations.md`
+)
 
 // Next decides what to do for an observed quorum.
 func Next(o Observation) Step {
 	switch {
 	case o.Want.Deleting:
-		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; " +
-			"storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
+		return Step{Reason: v1alpha1.ReasonDeleting, Message: resourceDeleting, ExplainsOutage: true, RequeueAfter: pollPaused}
 	case o.NamespaceDeleting:
 		return Step{Reason: v1alpha1.ReasonDeleting, Message: namespaceDeleting, ExplainsOutage: true, RequeueAfter: pollPaused}
 	case o.CopiedFrom != "":

@@ -329,7 +329,7 @@ func (h *progressHistory) checkFixArrives() {
 
 // followStall waits for a while, and then does what the message of Stalled asks, and nothing else.
 func (h *progressHistory) followStall() {
-	overdue := h.status.Check.ofWait()
+	overdue := h.status.Check.OfWait()
 	for range 6 {
 		h.step()
 		if overdue && !h.status.Stalled {

@@ -35,16 +35,11 @@ func waitUntil(ends Ending, reason, format string, args ...any) (Step, bool) {
 func WaitingSince(o Observation, step Step, out Outcome) time.Time {
 	idle := Done(step.Reason) || o.Want.Paused || o.Want.Deleting || o.NamespaceDeleting
 	stalledAnyway := step.Stalled || out.Rejected.Stalled || out.Failed.Stalled || out.FailsTooLong
-	remains := causeRemains(o, step, out.Earlier)
-	progressed := out.Results.anySucceeded(func(a Action) bool { return isProgress(o, a) && (!remains || disruptsVoters(o, a)) })
-	ruleHasFinished := step.Check == "" && out.Earlier.Check.ofWait() && out.Earlier.Check != checkRoutine
-	if idle || stalledAnyway || progressed || ruleHasFinished {
+	progressed := out.Results.anySucceeded(func(a Action) bool { return isProgress(o, a) })
+	if idle || stalledAnyway || progressed || stallHasEnded(o, step, out.Earlier) || endsByItself(o, step, out) {
 		return time.Time{}
 	}
 
-	if endsByItself(o, step, out) && !remains {
-		return time.Time{}
-	}
 	if step.Reason == v1alpha1.ReasonHandoffBackoff {
 		return out.WaitingSince // only an attempt starts the time, so that a corrected spec gets one
 	}
@@ -52,13 +47,15 @@ func WaitingSince(o Observation, step Step, out Outcome) time.Time {
 }
 
 // isProgress reports whether an action brings the quorum closer to its spec. Actions that can repeat
-// forever do not count. A handoff is one of them, because it can fail after the leader has accepted it.
+// forever do not count.
 func isProgress(o Observation, a Action) bool {
 	switch a := a.(type) {
 	case CreateIdentity, SealIdentity, CreateFormatPod, RecordFormatted, AcceptClaim, MarkRecovery, CreateRecoverPod,
 		CreateClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, RecordReplacement,
 		AddVoter, RemoveVoter, EvictPod, StopMembers:
 		return true
+	case HandOff: // it can fail after the leader has accepted it, so a retry does not count
+		return Remember(o).HandoffFailures == 0
 	case DeletePod: // recreating a Pod that has failed is a retry
 		p := o.pod(a.NodeID)
 		return p != nil && !p.ended()
@@ -67,19 +64,15 @@ func isProgress(o Observation, a Action) bool {
 	}
 }
 
-// disruptsVoters reports whether an action stops a voter that responds, or changes the voter set. Only that shows
-// that the cause of a stall no longer blocks the change, because work on the other members goes on beside it.
-func disruptsVoters(o Observation, a Action) bool {
-	switch a := a.(type) {
-	case AddVoter, RemoveVoter, StopMembers, MarkRecovery:
-		return true
-	case EvictPod:
-		return o.entry(a.NodeID) != nil && o.responds(member{id: a.NodeID})
-	case DeletePod:
-		return o.entry(a.NodeID) != nil && o.responds(member{id: a.NodeID})
-	default:
+// stallHasEnded reports whether the operator has left an overdue wait, so that the next wait gets its own time.
+// If one of waitCauses explains the present wait, the stall only changes its cause.
+func stallHasEnded(o Observation, step Step, earlier Finding) bool {
+	if !earlier.Check.OfWait() || recheckWait(o, step, earlier).Cause() == Present {
 		return false
 	}
+
+	current := causeOfWait(o, step).Check
+	return current != earlier.Check && current.waitCause() == nil
 }
 
 // endsByItself reports whether the step's wait has declared an ending, or is for members that stop or start.

@@ -96,12 +96,70 @@ func TestAWaitHidesNoStallWhoseCauseRemains(t *testing.T) {
 	}
 }
 
+// Each row is a reconcile of a quorum that has stalled for a PVC that stays.
+func TestOnlyItsOwnCheckKeepsTheStallOfAWait(t *testing.T) {
+	held := func(o *Observation) { o.Claims = append(o.Claims, Claim{Name: "held", NodeID: 1000, Deleting: true}) }
+	all := func(o *Observation) { o.Survivors = []Survivor{{NodeID: 0}, {NodeID: 1}, {NodeID: 2}} }
+	leaderIsSilent := func(o *Observation) {
+		o.Survivors = []Survivor{{NodeID: 0}, {NodeID: 2}}
+		o.View.Leader = -1
+		o.View.Unreachable = &FollowedLeader{NodeID: 1, Epoch: o.View.Epoch, Followers: []int32{0, 2}}
+	}
+	waits := Step{Subject: Subject{Check: "Rollout"}, Reason: v1alpha1.ReasonMemberNotCaughtUp}
+	ends := Step{Subject: waits.Subject, Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline}
+	acts := Step{Subject: waits.Subject, Reason: v1alpha1.ReasonScalingVoters, Actions: []Action{AddVoter{NodeID: 3}}}
+
+	for name, c := range map[string]struct {
+		o    Observation
+		step Step
+		want Check // "" for no stall
+	}{
+		"the same wait":                   {o: build(3, 0, all, held), step: waits, want: "HeldClaim"},
+		"a wait with an ending":           {o: build(3, 0, all, held), step: ends, want: "HeldClaim"},
+		"a change of the voter set":       {o: build(3, 0, all, held), step: acts, want: "HeldClaim"},
+		"another cause":                   {o: build(3, 0, leaderIsSilent), step: waits, want: "SilentLeader"},
+		"the next wait, without a cause":  {o: build(3, 0, all), step: waits},
+		"the end of the change beside it": {o: build(3, 0, all, held), step: Step{Reason: v1alpha1.ReasonUpToDate}},
+	} {
+		out := Outcome{
+			Earlier:      Finding{Subject: Subject{Check: "HeldClaim"}, Reason: v1alpha1.ReasonClaimDeleting, Stalled: true},
+			WaitingSince: now.Add(-time.Hour),
+		}
+		for _, a := range c.step.Actions {
+			out.Results.Record(a, Succeeded)
+		}
+
+		f := Conclude(c.o, c.step, out)
+		if f.Stalled != (c.want != "") || (f.Stalled && f.Check != c.want) {
+			t.Errorf("%s: got %+v, want the stall %q", name, f, c.want)
+		}
+	}
+}
+
+// The operator has seen the start of another wait, and was then down for an hour.
+func TestOnlyAFirstHandoffIsProgress(t *testing.T) {
+	for failures, stalls := range []bool{false, true} {
+		o := build(3, 0, upgrade(0, 2))
+		o.Memory.HandoffFailures = int32(failures)
+		step := Next(o)
+		if !is[HandOff](disruption(step)) {
+			t.Fatalf("got %+v, want a handoff", step)
+		}
+
+		out := Outcome{WaitingSince: now.Add(-time.Hour)}
+		out.Results.Record(disruption(step), Succeeded)
+		if f := Conclude(o, step, out); f.Stalled != stalls {
+			t.Errorf("after %d failed handoffs: got %+v, want a stall: %t", failures, f, stalls)
+		}
+	}
+}
+
 func TestASilentVoterStallsNoUpdateThatHasPassedTheVoters(t *testing.T) {
 	h := &progressHistory{model: environment{}.runningQuorum(3, 6), faulty: true}
 	h.revision = "r2"
 	h.muted = func(id int32) bool { return h.leader > 0 && id == 3-h.leader } // the updated follower, after the handoff
 	h.runUntilStalled()
-	if h.status.Check != checkSilentFollower {
+	if h.status.Check != "SilentFollower" {
 		t.Fatalf("got %+v, want the stall for a silent follower", h.status.Finding)
 	}
 
