@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -238,4 +239,17 @@ func onlyVolume(id int32) change {
 func laterDisks(o *Observation) {
 	claims(func(c *Claim) { c.Name = fmt.Sprintf("d%d", c.NodeID) }, 0, 1, 2)(o)
 	pods(func(p *Pod) { p.Claim = fmt.Sprintf("d%d", p.NodeID) }, 0, 1, 2)(o)
+}
+
+func TestAMessageNamesEachItemOnce(t *testing.T) {
+	o := build(3, 0, noPod(0, 1, 2), noView, unsealed, unformatted(0, 1, 2))
+	o.Revision.Stored = false
+
+	s, _ := format(o)
+	if want := "waiting for revision " + newRevision; !strings.HasSuffix(s.Message, want) {
+		t.Errorf("three voters wait for one revision: got %q, want it to end with %q", s.Message, want)
+	}
+	if got, want := list([]string{"b", "a", "b", "c", "d", "a", "e", "f"}), "b, a, c, d, e and 1 more"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

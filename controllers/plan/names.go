@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -51,9 +52,17 @@ func deriveUUID(uid types.UID, what string) string {
 	}
 }
 
-// list joins the first few names for a message.
-func list(names []string) string {
+// list joins the first few names for a message. It gives each once, although several members may wait for the same thing.
+func list(all []string) string {
 	const most = 5
+
+	var names []string
+	for _, name := range all {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
