@@ -240,10 +240,7 @@ func (s *suite) recreate(ctx context.Context) (string, error) {
 	if err := s.Kubectl(ctx, "get", "pvc", "-n", s.Namespace); err != nil {
 		return "", err
 	}
-	if err := s.Kubectl(ctx, "apply", "-n", s.Namespace, "-k", s.Sample); err != nil {
-		return "", err
-	}
-	if err := s.Patch(ctx, scenario.Hurry); err != nil {
+	if err := s.ApplySample(ctx, scenario.Hurry); err != nil {
 		return "", err
 	}
 	after, err := s.Settled(ctx, 2*time.Minute)

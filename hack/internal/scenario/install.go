@@ -2,7 +2,9 @@ package scenario
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -67,31 +69,80 @@ func (r *Run) ApplyOperator(ctx context.Context, kustomization string) error {
 
 // writeOverlayWithoutDNSWait writes a kustomization to dir that adds --dns-cache-ttl=0 to the operator of base.
 func writeOverlayWithoutDNSWait(dir, base string) error {
-	const overlay = `resources: [%q]
-patches:
-- target: {kind: Deployment, name: %s}
+	const patch = `- target: {kind: Deployment, name: %s}
   patch: '[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--dns-cache-ttl=0"}]'
 `
-	dir, err := filepath.EvalSymlinks(dir)
+	return writeOverlay(dir, base, fmt.Sprintf(patch, operatorDeployment))
+}
+
+// writeSampleOverlay writes a kustomization to dir that applies a JSON merge patch to the MetadataQuorum of base.
+func writeSampleOverlay(dir, base, patch string) error {
+	var object map[string]any
+	if err := json.Unmarshal([]byte(patch), &object); err != nil {
+		return fmt.Errorf("read the patch %s: %w", patch, err)
+	}
+
+	// Kustomize requires a kind and a name in the patch, although the target selects the object.
+	metadata, _ := object["metadata"].(map[string]any)
+	named := map[string]any{"name": "any"}
+	maps.Copy(named, metadata)
+	object["metadata"] = named
+	object["kind"] = "MetadataQuorum"
+
+	text, err := json.Marshal(object)
 	if err != nil {
 		return err
 	}
-	if base, err = filepath.Abs(base); err != nil {
+	return writeOverlay(dir, base, fmt.Sprintf("- target: {kind: MetadataQuorum}\n  patch: |\n    %s\n", text))
+}
+
+// writeOverlay writes a kustomization to dir that applies a YAML list of patches to base.
+func writeOverlay(dir, base, patches string) error {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	if base, err = filepath.Rel(dir, base); err != nil { // kustomize accepts no absolute path
+	from, err := realPath(dir)
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, "kustomization.yaml"), fmt.Appendf(nil, overlay, base, operatorDeployment), 0o600)
+	to, err := realPath(base)
+	if err != nil {
+		return err
+	}
+	relative, err := filepath.Rel(from, to) // kustomize accepts no absolute path
+	if err != nil {
+		return err
+	}
+
+	return WriteFile(dir, "kustomization.yaml", fmt.Sprintf("resources: [%q]\npatches:\n%s", relative, patches))
+}
+
+func realPath(path string) (string, error) {
+	absolute, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(absolute)
+}
+
+// ApplySample applies the sample with a JSON merge patch, in one step. A patch afterwards would replace the first Pods while they start.
+func (r *Run) ApplySample(ctx context.Context, patch string) error {
+	overlay := filepath.Join("dist", "demo", "sample-"+r.Namespace)
+	if err := writeSampleOverlay(overlay, r.Sample, patch); err != nil {
+		return fmt.Errorf("write a kustomization for %s: %w", r.Sample, err)
+	}
+
+	r.Printf("   %s is %s with %s", overlay, r.Sample, patch)
+	return r.Kubectl(ctx, "apply", "-n", r.Namespace, "-k", overlay)
 }
 
 func (r *Run) Form(ctx context.Context) (string, error) { return r.FormWith(ctx, Hurry) }
 
 func (r *Run) FormInHaste(ctx context.Context) (string, error) { return r.FormWith(ctx, haste) }
 
-// FormWith applies the sample and a patch, waits for the quorum, and starts the client.
+// FormWith applies the sample with a patch, waits for the quorum, and starts the client.
 func (r *Run) FormWith(ctx context.Context, patch string) (string, error) {
-	if err := r.Kubectl(ctx, "apply", "-n", r.Namespace, "-k", r.Sample); err != nil {
+	if err := r.ApplySample(ctx, patch); err != nil {
 		return "", err
 	}
 	var list v1alpha1.MetadataQuorumList
@@ -102,9 +153,6 @@ func (r *Run) FormWith(ctx context.Context, patch string) (string, error) {
 		return "", fmt.Errorf("%s holds %d MetadataQuorums, want one", r.Sample, len(list.Items))
 	}
 	r.Name = list.Items[0].Name
-	if err := r.Patch(ctx, patch); err != nil {
-		return "", err
-	}
 	mq, err := r.Settled(ctx, 2*time.Minute)
 	if err != nil {
 		return "", err
