@@ -1,7 +1,7 @@
 // Command demo shows the operator on a real Kubernetes cluster. It applies a MetadataQuorum and, while
 // a client appends continuously, scales it, updates it, evicts its Pods, and deletes and kills its
 // leader. At the end it reads back every acknowledged record. `make demo` starts it in the cluster's
-// network. It exits with 0 only if every step succeeded.
+// network. It exits with 0 only if every step succeeded, and with 3 if it failed before the quorum was ready.
 //
 // With --embedded it needs no cluster: it starts an API server, and runs the operator and simulated Pods in its own process.
 //
@@ -28,8 +28,21 @@ func main() {
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
-		os.Exit(1)
+		os.Exit(exitCode(err))
 	}
+}
+
+// errNeverReady marks a failure that the cluster may have caused, for example because it cannot start containers.
+var errNeverReady = errors.New("no quorum has become ready")
+
+// exitNeverReady lets the script run continue with simulated Pods.
+const exitNeverReady = 3
+
+func exitCode(err error) int {
+	if errors.Is(err, errNeverReady) {
+		return exitNeverReady
+	}
+	return 1
 }
 
 // step is one named part of the demo. Its function returns a one-line summary of the result.
@@ -81,7 +94,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	d, err := newDemo(o)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNeverReady, err)
 	}
 	defer d.close()
 	if err := d.perform(ctx, story); err != nil {
@@ -118,8 +131,14 @@ func (d *demo) close() {
 // perform runs the steps until one fails.
 func (d *demo) perform(ctx context.Context, steps []step) error {
 	for _, s := range steps {
-		if err := d.Step(ctx, s.name, func(ctx context.Context) (string, error) { return s.do(d, ctx) }); err != nil {
+		err := d.Step(ctx, s.name, func(ctx context.Context) (string, error) { return s.do(d, ctx) })
+		formed := d.Voters > 0
+		switch {
+		case err == nil:
+		case formed || ctx.Err() != nil:
 			return err
+		default:
+			return fmt.Errorf("%w: %w", errNeverReady, err)
 		}
 	}
 	return nil
