@@ -23,11 +23,15 @@ LINT = "$$(hack/tools/built golangci-lint)"
 
 ##@ General
 
+# make sets MAKE_TERMOUT if its output is a terminal, and passes it on to the makes that it starts.
+NO_COLOR_FLAG = --no-color=$(if $(MAKE_TERMOUT),false,true)
+color = $(if $(MAKE_TERMOUT),\033[$1m$2\033[0m,$2)
+
 FIRST_TARGETS = demo demo-down build image push test test-long sim e2e-quick lint verify generate docs help-all
-HELP = awk -v only=" $1 " 'BEGIN {FS = ":.*\#\#"; printf "Usage: make \033[36m<target>\033[0m\n"} \
-	/^\#\#@/ {heading = sprintf("\n\033[1m%s\033[0m\n", substr($$0, 5))} \
+HELP = awk -v only=" $1 " 'BEGIN {FS = ":.*\#\#"; printf "Usage: make $(call color,36,<target>)\n"} \
+	/^\#\#@/ {heading = sprintf("\n$(call color,1,%s)\n", substr($$0, 5))} \
 	/^[a-zA-Z0-9_-]+:.*?\#\#/ && (only == "  " || index(only, " " $$1 " ")) \
-		{printf "%s  \033[36m%-16s\033[0m%s\n", heading, $$1, $$2; heading = ""}' $(MAKEFILE_LIST)
+		{printf "%s  $(call color,36,%-16s)%s\n", heading, $$1, $$2; heading = ""}' $(MAKEFILE_LIST)
 
 .PHONY: help
 help: ## List the targets that you need first
@@ -97,7 +101,7 @@ generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the
 	gen=$$(hack/tools/built controller-gen) && cd docs/examples/controller && $$gen object crd rbac:roleName=manager paths=./... output:crd:dir=config/crd/bases
 
 .PHONY: figures
-figures: ## Write the tables and plots of docs/benchmarks.md and the README from hack/bench/results
+figures: ## Write the tables and plots of the benchmarks' pages and the README from hack/bench/results
 	go run -C hack/bench ./figures -root ../..
 
 .PHONY: manifests
@@ -179,7 +183,7 @@ CORES = $$(getconf _NPROCESSORS_ONLN)
 TEST_FLAGS = -p=$$(($(CORES) + 2)) $(if $(CI),-count=1 -shuffle=on)
 GO_TEST = GOGC=400 go test $(TEST_FLAGS)
 # gotestsum is go test with a summary, and with a report for hack/tools/progress.
-GOTESTSUM = go run -modfile=hack/tools/test.mod gotest.tools/gotestsum --format=standard-quiet --hide-summary=skipped \
+GOTESTSUM = go run -modfile=hack/tools/test.mod gotest.tools/gotestsum --format=standard-quiet --hide-summary=skipped $(NO_COLOR_FLAG) \
 	$(if $(KRAFT_TEST_REPORTS),--jsonfile-timing-events='$(KRAFT_TEST_REPORTS)/$@.json') --
 # go test starts packages in the order of its arguments. A slow package that started last would run alone.
 SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
@@ -226,7 +230,7 @@ LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
 	$(if $(FOCUS)$(filter !long,$(LABELS)),,@hack/tools/released manager)
-	$(WITH_ENVTEST) GOGC=400 $(GINKGO) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m \
+	$(WITH_ENVTEST) GOGC=400 $(GINKGO) $(NO_COLOR_FLAG) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m \
 		--label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') \
 		$(if $(KRAFT_TEST_REPORTS),--output-dir='$(KRAFT_TEST_REPORTS)' --junit-report=$@.xml) ./controllers/envtest
 
@@ -311,8 +315,11 @@ bench-readers: ## Run only the scenarios of bench-release with many readers, int
 
 ON_PODS = $(SELECTED) go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods
 .PHONY: bench-files
-bench-files: ## Time a write until a sidecar's file changes, beside a mounted ConfigMap, on real Pods (root)
-	$(ON_PODS) -run '^TestFiles$$' -files
+# The shared flags only slow down Kubernetes' libraries, which no member or sidecar links.
+bench-files: export GOFLAGS := $(shell hack/tools/goflags)
+bench-files: ## Time a write until five Pods have it in a file, beside a mounted ConfigMap, into hack/bench/results (root)
+	$(ON_PODS) -run '^TestFiles$$' -files=dist/$@.txt
+	{ hack/bench/machine && cat dist/$@.txt; } >hack/bench/results/files.txt
 
 MEGABYTES ?= 10,1000
 .PHONY: bench-backup

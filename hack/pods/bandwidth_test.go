@@ -198,3 +198,11 @@ func tc(ctx context.Context, process int, arguments string) (string, error) {
 	}
 	return string(out), nil
 }
+
+// durations are sorted.
+type durations []time.Duration
+
+func (d durations) String() string {
+	const precision = 100 * time.Microsecond
+	return fmt.Sprintf("median %s, at most %s (%d changes)", d[len(d)/2].Round(precision), d[len(d)-1].Round(precision), len(d))
+}

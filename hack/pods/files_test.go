@@ -4,15 +4,19 @@ package pods
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,45 +24,83 @@ import (
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 )
 
-var timeFiles = flag.Bool("files", false, "run TestFiles, which is a benchmark")
+var filesResults = flag.String("files", "", "run the benchmark TestFiles, and write its results to this `FILE`")
 
-// TestFiles measures the time from a write to a sidecar's file, beside a mounted ConfigMap.
+const (
+	filesPods    = 5
+	filesChanges = 41
+	// A kubelet updates a Pod's volumes every 60 to 90 s. At this interval, the changes fall at all points of that period.
+	changeInterval = 3 * time.Second
+)
+
+// TestFiles measures the time from a write until several Pods have it in a file, through a sidecar and through a mounted ConfigMap.
 func TestFiles(t *testing.T) {
-	if !*timeFiles {
+	if *filesResults == "" {
 		t.Skip("a benchmark: make bench-files runs it")
 	}
 	onPods(t, func(s *suite) {
+		b := &filesBenchmark{suite: s}
 		s.Eager = true
 		s.Load.Pause = 150 * time.Millisecond
 		s.step("install the operator", s.Install)
 		s.step("apply config/samples: the quorum forms", s.FormInHaste)
 		s.step("start a sidecar that keeps keys as files", s.StartSidecar)
-		s.step("from a write to the file, beside a ConfigMap", s.compareWithConfigMap)
-		s.step("one change among 10,000 files", s.changeOneOfMany)
+		s.step("from a write to the files, beside a ConfigMap", b.compareWithConfigMap)
+		s.step("one change among 10,000 files", b.changeOneOfMany)
 		s.step("read everything back", s.ReadBack)
+		s.step("record the results", b.record)
 	})
 }
 
-func (s *suite) compareWithConfigMap(ctx context.Context) (string, error) {
-	synced, err := s.timeKey(ctx, "value")
+type filesBenchmark struct {
+	*suite
+	results []string // lines in Go's benchmark format
+}
+
+func (b *filesBenchmark) compareWithConfigMap(ctx context.Context) (string, error) {
+	pods, err := b.scaleSidecars(ctx, filesPods)
 	if err != nil {
 		return "", err
 	}
-	// The kubelet syncs periodically, so start each write at another point of its period.
-	mounted, err := s.timeChanges(ctx, "mounted/value", 5, 10*time.Second, func(value string) error {
-		s.Printf("     update the ConfigMap, and wait for the kubelet")
-		return s.Kube.Update(ctx, &corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: "mounted"}, Data: map[string]string{"value": value},
+	write, err := b.keyWriter(ctx, "value")
+	if err != nil {
+		return "", err
+	}
+	update := func(ctx context.Context, value string) error {
+		return b.Kube.Update(ctx, &corev1.ConfigMap{
+			ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: "mounted"}, Data: map[string]string{"value": value},
 		})
-	})
+	}
+
+	b.Printf("     change the key and the ConfigMap %d times, and wait for the kubelets", filesChanges)
+	synced := &delivery{pods: pods, file: "files/value", write: write, interval: changeInterval, poll: time.Millisecond}
+	mounted := &delivery{pods: pods, file: "mounted/value", write: update, interval: changeInterval, poll: 100 * time.Millisecond}
+	group, running := errgroup.WithContext(ctx)
+	group.Go(func() error { return synced.measure(running) })
+	group.Go(func() error { return mounted.measure(running) })
+	if err := group.Wait(); err != nil {
+		return "", err
+	}
+
+	// The five-minute average covers this step.
+	averages, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("quorum sync: %s; ConfigMap: %s; %d times the median", synced, mounted, mounted.median()/synced.median()), nil
+	load := strings.Fields(string(averages))[1]
+	b.results = append(b.results,
+		fmt.Sprintf("BenchmarkLog/files=pods/system=ours 1 %s %s load", synced.figures(), load),
+		fmt.Sprintf("BenchmarkLog/files=pods/system=configmap 1 %s", mounted.figures()))
+	return fmt.Sprintf("quorum sync: %s; ConfigMap: %s; load average %s", synced.figures(), mounted.figures(), load), nil
 }
 
-func (s *suite) changeOneOfMany(ctx context.Context) (string, error) {
-	apply, err := s.Applier(ctx)
+func (b *filesBenchmark) changeOneOfMany(ctx context.Context) (string, error) {
+	pods, err := b.scaleSidecars(ctx, 1)
+	if err != nil {
+		return "", err
+	}
+	b.Files = pods[0]
+	apply, err := b.Applier(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -71,22 +113,48 @@ func (s *suite) changeOneOfMany(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := s.AwaitFile(ctx, "files/file-9999", "x"); err != nil {
+	if err := b.AwaitFile(ctx, "files/file-9999", "x"); err != nil {
 		return "", err
 	}
 	time.Sleep(5 * time.Second) // the sidecar still tidies up after so large a change
-	synced, err := s.timeKey(ctx, "file-0")
+
+	write, err := b.keyWriter(ctx, "file-0")
 	if err != nil {
 		return "", err
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.Files.Sidecar))
+	synced := &delivery{pods: pods, file: "files/file-0", write: write, interval: time.Second, poll: time.Millisecond}
+	if err := synced.measure(ctx); err != nil {
+		return "", err
+	}
+
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.Files.Sidecar))
+	if err != nil {
+		return "", err
+	}
+	var peakKiB int
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	peak, _, _ = strings.Cut(strings.TrimSpace(peak), "\n")
-	return fmt.Sprintf("files of 1 KiB: %s; the sidecar's peak memory is %s", synced, peak), err
+	if _, err := fmt.Sscan(peak, &peakKiB); err != nil {
+		return "", fmt.Errorf("read the sidecar's peak memory: %w", err)
+	}
+
+	figures := fmt.Sprintf("%s %d peak-MiB", synced.figures(), peakKiB>>10)
+	b.results = append(b.results, "BenchmarkLog/files=many/system=ours 1 "+figures)
+	return figures, nil
 }
 
-// timeKey measures writes to the key of a file. Like the updates of the ConfigMap, they use an open connection.
-func (s *suite) timeKey(ctx context.Context, name string) (durations, error) {
+func (b *filesBenchmark) record(context.Context) (string, error) {
+	return "the results are in " + *filesResults, os.WriteFile(*filesResults, []byte(strings.Join(b.results, "\n")+"\n"), 0o600)
+}
+
+func (s *suite) scaleSidecars(ctx context.Context, count int) ([]scenario.SidecarPod, error) {
+	if err := s.Kubectl(ctx, "scale", "deployment/traefik", "-n", s.Namespace, fmt.Sprint("--replicas=", count)); err != nil {
+		return nil, err
+	}
+	return s.SidecarPods(ctx, count)
+}
+
+// keyWriter returns a function that writes the key of a file. Like the updates of the ConfigMap, it uses an open connection.
+func (s *suite) keyWriter(ctx context.Context, name string) (func(ctx context.Context, value string) error, error) {
 	connection, err := s.Login(ctx)
 	if err != nil {
 		return nil, err
@@ -95,42 +163,92 @@ func (s *suite) timeKey(ctx context.Context, name string) (durations, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer producer.Close()
-	write := func(value string) error {
+	s.t.Cleanup(producer.Close)
+
+	write := func(ctx context.Context, value string) error {
 		return producer.ProduceSync(ctx, kgo.KeyStringRecord("routes/"+name, value)).FirstErr()
 	}
-	if err := write("connected"); err != nil {
-		return nil, err
-	}
-	return s.timeChanges(ctx, "files/"+name, 51, 5*time.Millisecond, write)
+	return write, write(ctx, "0")
 }
 
-// timeChanges measures the time from the start of each write until the file shows it. The n-th write follows n pauses.
-func (s *suite) timeChanges(
-	ctx context.Context, file string, count int, pause time.Duration, write func(string) error,
-) (durations, error) {
-	var all durations
-	for n := range count {
-		time.Sleep(time.Duration(n) * pause)
-		value, begun := fmt.Sprintf("change %d.", n), time.Now()
-		if err := write(value); err != nil {
-			return nil, err
-		}
-		if err := s.AwaitFile(ctx, file, value); err != nil {
-			return nil, err
-		}
-		all = append(all, time.Since(begun))
-	}
-	slices.Sort(all)
-	return all, nil
+// delivery measures how long changes take to reach one file of several Pods. The changes are the numbers from 1 on.
+// A Pod has a change once its file holds that number or a later one, because a slow Pod skips values.
+type delivery struct {
+	pods     []scenario.SidecarPod
+	file     string
+	write    func(ctx context.Context, value string) error
+	interval time.Duration // between two changes
+	poll     time.Duration // between two reads of a file, while its Pod lacks a change
+
+	begun   []time.Time   // of each write
+	arrived [][]time.Time // for each Pod, of each change
 }
 
-// durations are sorted.
-type durations []time.Duration
+// measure keeps writing on schedule, also while Pods still lack earlier changes.
+func (d *delivery) measure(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, filesChanges*d.interval+3*time.Minute)
+	defer cancel()
+	group, ctx := errgroup.WithContext(ctx)
 
-func (d durations) median() time.Duration { return d[len(d)/2] }
+	d.arrived = make([][]time.Time, len(d.pods))
+	due := make([]chan int, len(d.pods))
+	for i := range d.pods {
+		due[i] = make(chan int, filesChanges) // so that the writer never waits for a Pod
+		group.Go(func() error { return d.follow(ctx, i, due[i]) })
+	}
 
-func (d durations) String() string {
-	const precision = 100 * time.Microsecond
-	return fmt.Sprintf("median %s, at most %s (%d changes)", d.median().Round(precision), d[len(d)-1].Round(precision), len(d))
+	var err error
+	for change := 1; change <= filesChanges && err == nil; change++ {
+		time.Sleep(d.interval)
+		for _, each := range due {
+			each <- change
+		}
+		d.begun = append(d.begun, time.Now())
+		err = d.write(ctx, strconv.Itoa(change))
+	}
+	for _, each := range due {
+		close(each)
+	}
+	if err != nil {
+		cancel()
+	}
+	return errors.Join(err, group.Wait())
+}
+
+// follow records when one Pod gets each change.
+func (d *delivery) follow(ctx context.Context, pod int, due <-chan int) error {
+	for change := range due {
+		for {
+			content, err := os.ReadFile(filepath.Join(d.pods[pod].Root, d.file))
+			if has, _ := strconv.Atoi(string(content)); has >= change {
+				break
+			}
+			if ctx.Err() != nil {
+				return errors.Join(fmt.Errorf("/%s of %s has %.100q instead of %d", d.file, d.pods[pod].Name, content, change), err)
+			}
+			time.Sleep(d.poll)
+		}
+		d.arrived[pod] = append(d.arrived[pod], time.Now())
+	}
+	return nil
+}
+
+// figures returns pairs of a value and a unit: the median and the maximum of the time until the last Pod has a change,
+// and of the time from the first Pod to the last.
+func (d *delivery) figures() string {
+	var untilAll, spread []float64
+	for change, begun := range d.begun {
+		var delays []float64
+		for _, arrived := range d.arrived {
+			delays = append(delays, arrived[change].Sub(begun).Seconds()*1000)
+		}
+		untilAll = append(untilAll, slices.Max(delays))
+		spread = append(spread, slices.Max(delays)-slices.Min(delays))
+	}
+
+	slices.Sort(untilAll)
+	slices.Sort(spread)
+	middle := len(untilAll) / 2
+	return fmt.Sprintf("%d pods %d changes %.1f median-ms %.1f max-ms %.1f spread-median-ms %.1f spread-max-ms",
+		len(d.pods), len(untilAll), untilAll[middle], slices.Max(untilAll), spread[middle], slices.Max(spread))
 }

@@ -128,7 +128,7 @@ func arrival(scenario, label string) row {
 	return figure(tableColumns, scenario, "arrival-ms", label+", s").inThousands()
 }
 
-// table is a block of docs/benchmarks.md. All its rows have the same columns.
+// table is a block of docs/benchmarks.md or of hack/bench/results/README.md. All its rows have the same columns.
 type table struct {
 	name string
 	rows []row
@@ -167,10 +167,11 @@ var tables = []table{
 		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
 	}},
 	{name: "pauses", rows: []row{
-		rolled, killed, dropped, frozen,
+		killed, dropped, frozen,
 		figure(gapColumns, "gap=silent1s", "gap-ms", "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
 		figure(gapColumns, "gap=silent-overhead", "gap-ms", "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
 	}},
+	{name: "handoff", rows: []row{rolled}},
 	{name: "updates", rows: slices.Concat(
 		staleness,
 		inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false),

@@ -33,8 +33,34 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 	if diff := cmp.Diff(want, r.blocks()["pauses"]); diff != "" {
 		t.Error(diff)
 	}
-	if got := r.blocks()["operator"]; got != "" {
-		t.Errorf("without its results, the operator's block is %q", got)
+	if got := r.blocks()["links"]; got != "" {
+		t.Errorf("without its results, a block is %q", got)
+	}
+}
+
+func TestFilesHaveTheirOwnMachineAndUnits(t *testing.T) {
+	all := published{quorum: parsed(t, "quorum: 0.8.0\nBenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms"), operator: parsed(t, ""), files: parsed(t, `
+cpu: Xeon
+cores: 2
+quorum: 0.9.0
+BenchmarkLog/files=pods/system=ours 1 5 pods 41 changes 23.4 median-ms 80 max-ms 4.2 spread-median-ms 1.25 load
+BenchmarkLog/files=pods/system=configmap 1 61000 median-ms 88000 max-ms 42000 spread-median-ms 70000 spread-max-ms`)}
+	want := `| 41 changes to 5 Pods | Until all have it, median | Maximum | From the first Pod to the last, median | Maximum |
+|---|--:|--:|--:|--:|
+| Sidecar | 23 ms | 80 ms | 4.2 ms | – |
+| Mounted ConfigMap | 61 s | 88 s | 42 s | 70 s |
+
+Version 0.9.0 was measured on 2 cores (Xeon). The load average was 1.2, including the cluster's own processes.
+`
+	blocks := all.blocks()
+	if diff := cmp.Diff(want, blocks["files"]); diff != "" {
+		t.Error(diff)
+	}
+	if got := blocks["files-headline"]; !strings.Contains(got, "in 23 ms. Through a mounted ConfigMap it takes 61 s,** and the Pods disagree for 42 s") {
+		t.Errorf("the headline differs from the table: %s", got)
+	}
+	if got := blocks["pauses"] + blocks["machine"]; strings.Contains(got, "0.9.0") {
+		t.Errorf("the files' version is in the other blocks: %s", got)
 	}
 }
 
@@ -95,7 +121,7 @@ BenchmarkLog/writers=1/system=etcd 1 2 p50-ms`)
 }
 
 func TestHighlightsHaveThreeRoundsAndOurWorstFigure(t *testing.T) {
-	r, err := readResults("../results")
+	r, err := readResults("../results/quorum.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

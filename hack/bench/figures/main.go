@@ -1,7 +1,7 @@
-// Figures writes the tables and plots of docs/benchmarks.md and the README from the files in hack/bench/results: `make figures`.
+// Figures writes the tables and plots of the benchmarks' pages and the README from the files in hack/bench/results: `make figures`.
 //
-// results.go reads those files. catalog.go chooses the figures and names them, tables.go and plots.go format them, and main.go puts
-// them between the markers of the pages.
+// results.go reads those files. catalog.go chooses the figures and names them, tables.go, files.go and plots.go format them, and
+// main.go puts them between the markers of the pages.
 package main
 
 import (
@@ -22,12 +22,12 @@ func main() {
 }
 
 func run(root string) error {
-	r, err := readResults(filepath.Join(root, "hack", "bench", "results"))
+	all, err := readPublished(filepath.Join(root, "hack", "bench", "results"))
 	if err != nil {
 		return err
 	}
-	blocks := r.blocks()
-	for _, page := range []string{"README.md", "docs/benchmarks.md"} {
+	blocks := all.blocks()
+	for _, page := range []string{"README.md", "docs/benchmarks.md", "hack/bench/results/README.md"} {
 		path := filepath.Join(root, page)
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -42,7 +42,7 @@ func run(root string) error {
 		}
 	}
 	for _, c := range charts {
-		svg, err := c.render(r)
+		svg, err := c.render(all.quorum)
 		if err != nil {
 			return fmt.Errorf("plot %s: %w", c.file, err)
 		}

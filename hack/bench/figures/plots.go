@@ -198,8 +198,8 @@ func (s series) drawLines(p *plot.Plot, r *results) error {
 }
 
 func drawPauses(p *plot.Plot, r *results) error {
-	events := []row{frozen, dropped, killed, rolled} // from the bottom up
-	p.NominalY("Process hangs", "Machine dies", "Process crashes", "Rolling restart")
+	events := []row{frozen, dropped, killed} // from the bottom up
+	p.NominalY("Process hangs", "Machine dies", "Process crashes")
 	drawn := false
 	for i, c := range gapColumns {
 		var points plotter.XYs

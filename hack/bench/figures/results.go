@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"math"
 	"os"
@@ -31,16 +30,22 @@ type turn struct{ scenario, system string }
 // operatorTurn stands for the line of `make bench-operator`.
 var operatorTurn = turn{scenario: "operator", system: "ours"}
 
-func readResults(dir string) (*results, error) {
-	quorum, err := os.ReadFile(filepath.Join(dir, "quorum.txt"))
+// published has the results of each make target. They are apart, because each may be from another machine and version.
+type published struct{ quorum, files, operator *results }
+
+func readPublished(dir string) (published, error) {
+	quorum, quorumErr := readResults(filepath.Join(dir, "quorum.txt"))
+	files, filesErr := readResults(filepath.Join(dir, "files.txt"))
+	operator, operatorErr := readResults(filepath.Join(dir, "operator.txt"))
+	return published{quorum: quorum, files: files, operator: operator}, errors.Join(quorumErr, filesErr, operatorErr)
+}
+
+func readResults(path string) (*results, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: make bench-release writes it", err)
+		return nil, fmt.Errorf("%w: hack/bench/README.md says which command writes it", err)
 	}
-	operator, err := os.ReadFile(filepath.Join(dir, "operator.txt"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return parseResults(string(quorum) + "\n" + string(operator))
+	return parseResults(string(text))
 }
 
 func parseResults(text string) (*results, error) {
@@ -99,9 +104,7 @@ func (r *results) add(line string) error {
 
 func (r *results) addRound(t turn) {
 	r.rounds[t]++
-	if t != operatorTurn {
-		r.setups[t.scenario] = maps.Clone(r.setup)
-	}
+	r.setups[t.scenario] = maps.Clone(r.setup)
 }
 
 func turnOf(name string) turn {

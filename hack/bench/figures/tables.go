@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -10,13 +11,20 @@ import (
 )
 
 // blocks returns the Markdown for each marker. A block without results is empty.
+func (p published) blocks() map[string]string {
+	blocks := p.quorum.blocks()
+	maps.Copy(blocks, p.files.filesBlocks())
+	blocks["operator"] = p.operator.operator() + "\n" + p.operator.describe(setup.machine)
+	return blocks
+}
+
+// blocks returns those of `make bench-release`.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
 		"setup":      r.describe(setup.machine) + r.describe(setup.versions),
 		"machine":    r.describe(setup.machine),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
-		"operator":   r.operator(),
 	}
 	for _, t := range tables {
 		blocks[t.name] = r.table(t)
@@ -49,7 +57,14 @@ func (r *results) withVersion(line []string, cell string) []string {
 func (r *results) version(of row) string { return r.setups[of.scenario]["quorum"] }
 
 func (s setup) machine() string {
-	return fmt.Sprintf("Version %s was measured on %s cores (%s), with Linux %s and %s.\n", s["quorum"], s["cores"], s["cpu"], s["linux"], s["filesystem"])
+	text := fmt.Sprintf("Version %s was measured on %s cores (%s)", s["quorum"], s["cores"], s["cpu"])
+	if s["linux"] != "" {
+		text += ", with Linux " + s["linux"]
+	}
+	if s["filesystem"] != "" {
+		text += " and " + s["filesystem"]
+	}
+	return text + ".\n"
 }
 
 func (s setup) versions() string {

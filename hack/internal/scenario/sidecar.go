@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,8 +53,9 @@ patches:
             volumeMounts: [{name: orders, mountPath: /etc/orders}, {name: mounted, mountPath: /mounted}]
 `
 
-// SidecarPod is the Pod of the recipe.
+// SidecarPod is a Pod of the recipe.
 type SidecarPod struct {
+	Name    string
 	Sidecar int    // the process ID of quorum sync
 	Root    string // the file system of the main container, as this machine sees it
 }
@@ -69,26 +71,11 @@ func (r *Run) StartSidecar(ctx context.Context) (string, error) {
 	if err := r.Kubectl(ctx, "apply", "-n", r.Namespace, "-k", overlay); err != nil {
 		return "", err
 	}
-	var pods corev1.PodList
-	err := r.Wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
-		err := r.Kube.List(ctx, &pods, client.InNamespace(r.Namespace), client.MatchingLabels{"app": "traefik"})
-		if err != nil || len(pods.Items) != 1 || !PodReady(&pods.Items[0]) {
-			return "the Pod with the sidecar to be ready", err
-		}
-		return "", nil
-	})
+	pods, err := r.SidecarPods(ctx, 1)
 	if err != nil {
 		return "", err
 	}
-	pod := pods.Items[0]
-	application, err := ProcessOf(pod.UID, "/quorum", "watch")
-	if err != nil {
-		return "", err
-	}
-	r.Files.Root = fmt.Sprintf("/proc/%d/root", application)
-	if r.Files.Sidecar, err = ProcessOf(pod.UID, "/quorum", "sync"); err != nil {
-		return "", err
-	}
+	r.Files = pods[0]
 	if err := r.AwaitFile(ctx, "files/routes.yaml", "shop.example.com"); err != nil {
 		return "", err
 	}
@@ -96,12 +83,42 @@ func (r *Run) StartSidecar(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// The image has no cat, so compare the files with the keys to show that the main container can read them.
-	out, err := r.KubectlOutput(ctx, "exec", "-n", r.Namespace, pod.Name, "-c", "traefik", "--",
+	out, err := r.KubectlOutput(ctx, "exec", "-n", r.Namespace, r.Files.Name, "-c", "traefik", "--",
 		"/quorum", "apply", "/files", "--prefix=routes/", "--dry-run")
 	if err == nil && !strings.HasPrefix(out, "0 created, 0 updated, 0 deleted, 1 unchanged") {
 		err = errors.New("the files differ from the keys")
 	}
 	return "apply --watch wrote routes.yaml and waited for the sidecar; another user's container reads it from the sidecar's emptyDir", err
+}
+
+// SidecarPods waits until the recipe has exactly this many Pods, and all are ready.
+func (r *Run) SidecarPods(ctx context.Context, count int) ([]SidecarPod, error) {
+	var list corev1.PodList
+	err := r.Wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
+		err := r.Kube.List(ctx, &list, client.InNamespace(r.Namespace), client.MatchingLabels{"app": "traefik"})
+		unready := slices.ContainsFunc(list.Items, func(p corev1.Pod) bool { return !PodReady(&p) })
+		if err != nil || len(list.Items) != count || unready {
+			return "each Pod with a sidecar to be ready", err
+		}
+		return "", nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	var pods []SidecarPod
+	for _, pod := range list.Items {
+		application, err := ProcessOf(pod.UID, "/quorum", "watch")
+		if err != nil {
+			return nil, err
+		}
+		sidecar, err := ProcessOf(pod.UID, "/quorum", "sync")
+		if err != nil {
+			return nil, err
+		}
+		pods = append(pods, SidecarPod{Name: pod.Name, Sidecar: sidecar, Root: fmt.Sprintf("/proc/%d/root", application)})
+	}
+	return pods, nil
 }
 
 // suspendWriter waits until the recipe's writer is ready, and then stops it, because it would undo the writes of later steps.
