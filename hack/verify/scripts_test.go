@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -64,5 +65,32 @@ func TestASelectionWithoutTestsFails(t *testing.T) {
 		if out, err := withGo(t, script, "make --silent test-realtime"); (err == nil) != passes {
 			t.Errorf("if go does %q: got %v, want it to pass: %t\n%s", script, err, passes, out)
 		}
+	}
+}
+
+func TestMakePrintsNoColorsIntoAPipe(t *testing.T) {
+	for _, command := range []string{"make --silent help", "make --dry-run test-unit", "make --dry-run test-envtest"} {
+		out, err := withGo(t, "", command)
+		turnedOff := !strings.Contains(command, "test") || strings.Contains(out, "--no-color=true")
+		if err != nil || strings.Contains(out, "\x1b") || !turnedOff {
+			t.Errorf("%s: got %v, want no colors:\n%s", command, err, out)
+		}
+	}
+}
+
+// The command stops in the middle of a line until the totals have been printed once. Two FIFOs take the place of the clock.
+func TestProgressStartsALine(t *testing.T) {
+	const script = `
+		cd "$HOME" && mkfifo due printed
+		echo '#!/bin/sh
+		if mkdir "$HOME/slept" 2>/dev/null; then cat "$HOME/due"; else : >"$HOME/printed"; exit 1; fi' >sleep
+		chmod +x sleep
+		cd - >/dev/null
+		hack/tools/progress sh -c 'printf ...; : >"$HOME/due"; cat "$HOME/printed"; printf ..; exit 7'`
+
+	out, err := withGo(t, "", script)
+	want := regexp.MustCompile(`^test: still compiling or running .*\n\.{5}\ntest: FAILED .*\n$`)
+	if err == nil || err.Error() != "exit status 7" || !want.MatchString(out) {
+		t.Errorf("got %v, want exit status 7 and whole lines:\n%s", err, out)
 	}
 }
