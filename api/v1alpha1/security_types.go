@@ -24,7 +24,7 @@ type SecuritySpec struct {
 	// ServerCertificateSecretName names a kubernetes.io/tls Secret, such as cert-manager writes. Members
 	// present its certificate to clients that connect by a name which it covers, and their own certificate
 	// to all others. Its ca.crt, if any, is added to the users' Secrets. Members load a renewed
-	// certificate within minutes, without a restart. Needs members of version 0.3.0 or later.
+	// certificate within minutes, without a restart.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
@@ -84,14 +84,14 @@ type UserSpec struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	PasswordSecretName *string `json:"passwordSecretName,omitempty"`
-	// GroupPrefix confines the user to consumer groups whose IDs start with this prefix. Needs members of
-	// version 0.3.0 or later. Default: the user can use all groups.
+	// GroupPrefix confines the user to consumer groups whose IDs start with this prefix.
+	// Default: the user can use all groups.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[a-zA-Z0-9._-]+$`
 	GroupPrefix *string `json:"groupPrefix,omitempty"`
 	// WritePrefix confines the user's writes to keys that start with this text. It has no wildcards, and
-	// does not limit reads. Needs members of version 0.4.0 or later. Default: the user can write any key.
+	// does not limit reads. Default: the user can write any key.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[^\x00-\x1f\x7f]*[^\x00-\x1f\x7f*]$`

@@ -191,8 +191,7 @@ type EffectiveRollout struct {
 	CatchUpTimeout metav1.Duration `json:"catchUpTimeout"`
 	// MinReadySeconds is how long a restarted member must be ready before the next one is restarted.
 	MinReadySeconds int32 `json:"minReadySeconds"`
-	// LeaderTrial is how long an updated voter must lead before the last old voter is restarted. Operators
-	// before 0.6.0 do not write it.
+	// LeaderTrial is how long an updated voter must lead before the last old voter is restarted.
 	// +optional
 	LeaderTrial metav1.Duration `json:"leaderTrial"`
 	// MemberTimeout is how long a restarted member may take to become ready.
@@ -252,8 +251,7 @@ type QuorumStatus struct {
 
 // MembershipStatus describes changes of the voter set.
 type MembershipStatus struct {
-	// Wanted is the target number of voters. After an upgrade from operator 0.1.0 it keeps the running
-	// size, even if that differs from spec.voters.replicas, until that field is next edited.
+	// Wanted is the target number of voters.
 	Wanted int32 `json:"wanted"`
 	// Size is the current number of voters.
 	Size int32 `json:"size"`
@@ -352,7 +350,7 @@ type MemberStatus struct {
 	// Zone is the zone of that node, if known.
 	// +optional
 	Zone string `json:"zone,omitempty"`
-	// Version is the version of the member's quorum binary. Members of 0.1.0 and 0.2.0 report "dev".
+	// Version is the version of the member's quorum binary.
 	// +optional
 	Version string `json:"version,omitempty"`
 	// Revision is the ControllerRevision that the Pod was created from. While the member has no Pod, it is that
@@ -372,7 +370,7 @@ type MemberStatus struct {
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// Readers is the number of consumers that read from the member. It is absent if the
-	// member does not respond, or is older than 0.3.0.
+	// member does not respond.
 	// +optional
 	Readers *int32 `json:"readers,omitempty"`
 	// Message says why the member is not running or cannot store records.

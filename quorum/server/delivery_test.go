@@ -103,7 +103,7 @@ func drawDelivery(random *mathrand.Rand) deliveryPlan {
 //
 // A seed fixes the plan, but not the order of goroutines. Repeat one with -run 'TestDelivery/^7$' -deliveries=7 -v.
 //
-// Seed 187 exceeds the bound for commits in about half of its runs, which is a limit of the scheduler (ADR 45). Its distant receivers
+// A rare plan with many distant receivers exceeds the bound for commits, which is a limit of the scheduler (ADR 45). Such receivers
 // acknowledge only after a round, so the scheduler may double its turns once more on a link that is full. Their medium responses are
 // then in the kernel, where they cannot pause, and a fair queue gives each of them the same share as a voter's copy.
 func TestDelivery(t *testing.T) {
