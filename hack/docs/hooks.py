@@ -1,6 +1,6 @@
 """MkDocs hooks that let the same Markdown work in the repository and on the site.
 
-They add the top-level pages to the site, and turn links to other repository files into links to the repository.
+They add the top-level pages and the style sheet to the site, and turn links to other repository files into links to the repository.
 """
 
 import logging
@@ -28,6 +28,7 @@ log = logging.getLogger("mkdocs.hooks")
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     for name, source in TOP_LEVEL.items():
         files.append(File.generated(config, name, abs_src_path=str(ROOT / source)))
+    files.append(File.generated(config, "site.css", abs_src_path=str(Path(__file__).with_name("site.css"))))
     return files
 
 

@@ -7,6 +7,7 @@ site_dir: ../../dist/site
 strict: true
 hooks: [hooks.py]
 exclude_docs: /examples/
+extra_css: [site.css]
 not_in_nav: /adr/0*.md
 validation:
   omitted_files: warn
