@@ -16,6 +16,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/csaupgrade"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -105,6 +107,10 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.closeBudget(ctx, mq, a)
 	case plan.OpenBudget:
 		return r.openBudget(ctx, mq, a)
+	case plan.ApplyMemberService:
+		return r.applyMemberService(ctx, s, a)
+	case plan.DeleteMemberService:
+		return r.delete(ctx, s.services[a.NodeID], a.UID)
 	case plan.ApplyExternal:
 		return r.applyExternal(ctx, s, a)
 	case plan.DeleteExternal:
@@ -450,6 +456,19 @@ func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object,
 		return fmt.Errorf("apply %s: %w", klog.KObj(obj), err)
 	}
 	return nil
+}
+
+// applyCreated is like apply, and also removes fields that are no longer wanted. Server-side apply only
+// removes fields that were applied before, so the fields that Create wrote are first converted to those.
+func (r *MetadataQuorumReconciler) applyCreated(ctx context.Context, live, want client.Object) error {
+	patch, err := csaupgrade.UpgradeManagedFieldsPatch(live, sets.New(string(fieldOwner)), string(fieldOwner))
+	if err == nil && patch != nil {
+		err = r.Patch(ctx, live, client.RawPatch(types.JSONPatchType, patch))
+	}
+	if err != nil {
+		return fmt.Errorf("declare the fields of %s %s as applied: %w", resources.SharedKind(want), want.GetName(), err)
+	}
+	return r.apply(ctx, want, live.GetUID())
 }
 
 // resetConflictingFields reverts the manual changes that would make the apply invalid.

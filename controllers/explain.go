@@ -25,7 +25,7 @@ func (r *MetadataQuorumReconciler) Explain(ctx context.Context, mq *v1alpha1.Met
 }
 
 // Forecast predicts everything that the operator would do if mq were applied. It needs the same fields as Explain.
-// New Pods and volume expansions are sent to the API server as dry runs. The result "unchecked" describes those
+// New Pods, members' Services and volume expansions are sent to the API server as dry runs. The result "unchecked" describes those
 // that failed for a reason other than the spec, such as the caller's permissions.
 func (r *MetadataQuorumReconciler) Forecast(ctx context.Context, mq *v1alpha1.MetadataQuorum) (f plan.Forecast, unchecked []string, err error) {
 	dry := &MetadataQuorumReconciler{
@@ -89,6 +89,8 @@ func (s *scope) canDryRun(a plan.Action) bool {
 	switch a := a.(type) {
 	case plan.CheckPod:
 		return true
+	case plan.ApplyMemberService:
+		return a.UID == ""
 	case plan.ResizeClaim:
 		return slices.ContainsFunc(s.obs.Claims, func(c plan.Claim) bool { return c.UID == a.UID && c.Volume > 0 })
 	default:

@@ -11,9 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/client-go/util/csaupgrade"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -140,15 +137,12 @@ func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (*corev1.Service, rou
 func (s *scope) wantExternal(want client.Object) client.Object {
 	key := objectName{resources.SharedKind(want), want.GetName()}
 	s.outside.wanted[key] = want
-	live, state := s.outside.live[key], plan.SharedCurrent
-	switch {
-	case live == nil:
-		live, state = want, plan.SharedAbsent
-	case live.GetDeletionTimestamp() != nil:
-		state = plan.SharedDeleting
+	live, state := want, plan.SharedAbsent
+	if found := s.outside.live[key]; found != nil {
+		live, state = found, stateOf(found, want)
+	}
+	if state == plan.SharedDeleting {
 		s.externalPending(live.GetDeletionTimestamp().Time, "%s %s is being deleted, and will be recreated", key.kind, key.name)
-	case !resources.Current(live, want):
-		state = plan.SharedOutdated
 	}
 	if state != plan.SharedCurrent && opensTooSoon(s.mq) {
 		s.externalPending(s.awaitedSince(s.mq), "load balancers without sourceRanges wait until all members require TLS: see the condition Secured")
@@ -199,20 +193,11 @@ func (s *scope) externalPending(since time.Time, format string, args ...any) {
 	}
 }
 
-// applyExternal creates or updates an object. Server-side apply only removes fields that were applied
-// before, so the fields that Create wrote are first converted to applied fields.
+// applyExternal creates or updates an object.
 func (r *MetadataQuorumReconciler) applyExternal(ctx context.Context, s *scope, a plan.ApplyExternal) error {
 	key := objectName{a.Kind, a.Name}
 	if a.UID == "" {
 		return r.create(ctx, s.mq, s.outside.wanted[key])
 	}
-	live := s.outside.live[key]
-	patch, err := csaupgrade.UpgradeManagedFieldsPatch(live, sets.New(string(fieldOwner)), string(fieldOwner))
-	if err == nil && patch != nil {
-		err = r.Patch(ctx, live, client.RawPatch(types.JSONPatchType, patch))
-	}
-	if err != nil {
-		return fmt.Errorf("declare the fields of %s %s as applied: %w", a.Kind, a.Name, err)
-	}
-	return r.apply(ctx, s.outside.wanted[key], a.UID)
+	return r.applyCreated(ctx, s.outside.live[key], s.outside.wanted[key])
 }

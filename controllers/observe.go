@@ -46,6 +46,7 @@ type scope struct {
 	imageFromClaims bool
 
 	shared    []resources.Object
+	services  map[int32]*corev1.Service // the members' own Services, by node ID
 	outside   outside
 	revisions []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
 	unstored  *resources.Stored           // the wanted revision, if it is valid and not stored yet
@@ -145,6 +146,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeIdentity,
 		r.observeClaims,         // needs the identity record
 		r.observeRevisions,      // needs the cluster ID and the pinned image
+		r.observeMemberServices, // needs the revisions
 		r.observePods,           // needs the PVCs and the wanted revision
 		r.observeOwnedSecrets,   // needs the Secrets, which observePods reads
 		r.observeAdoption,       // needs the Pods
@@ -601,14 +603,21 @@ func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, 
 		return fact, nil, fmt.Errorf("get %s %s: %w", fact.Kind, fact.Name, err)
 	case ownership(s.mq, live) != ours:
 		foreign = live
-	case live.GetDeletionTimestamp() != nil:
-		fact.State = plan.SharedDeleting
-	case resources.Current(live, want):
-		fact.State = plan.SharedCurrent
 	default:
-		fact.State = plan.SharedOutdated
+		fact.State = stateOf(live, want)
 	}
 	return fact, foreign, nil
+}
+
+// stateOf compares a live object of the quorum with its desired state.
+func stateOf(live, want resources.Object) plan.SharedState {
+	switch {
+	case live.GetDeletionTimestamp() != nil:
+		return plan.SharedDeleting
+	case resources.Current(live, want):
+		return plan.SharedCurrent
+	}
+	return plan.SharedOutdated
 }
 
 // errNotPolled ends a cached observation when the poller has no responses yet. The function observe

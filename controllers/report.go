@@ -476,6 +476,8 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	switch {
 	case outdated && (finding.Reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""):
 		// The rollout has not started: no member is restarted for an invalid revision.
+	case outdated && plan.GateAddressChange(o).Reason != "":
+		// The rollout has not started: no member is restarted for an address that does not work.
 	case outdated && (!o.Revision.Stored || !o.Revision.Config):
 		// The rollout has not started: the dry run of a Pod may still show that the new revision is invalid.
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):

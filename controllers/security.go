@@ -109,10 +109,7 @@ func (s *scope) planSecurity() (err error) {
 	}
 	for i := range sec.facts.Members {
 		m := &sec.facts.Members[i]
-		m.Hosts = resources.CertificateHosts(s.mq, m.NodeID, externalHosts(s.outside.status, m.NodeID)...)
-		if m.NodeID != v1alpha1.BackupNodeID {
-			m.Internal, m.External = resources.Host(s.mq, m.NodeID), externalHosts(s.outside.status, m.NodeID)
-		}
+		s.addHosts(m)
 		m.PollError = s.obs.PollErrors[m.NodeID]
 		m.Follows = plan.CaughtUp(s.obs, m.NodeID)
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
@@ -134,6 +131,27 @@ func (s *scope) planSecurity() (err error) {
 		s.obs.Pods[i].LacksSecret = p.LacksSecret && !sec.unwritten(p.NodeID)
 	}
 	return nil
+}
+
+// addHosts fills in the names by which clients reach a member, and those for its certificate.
+func (s *scope) addHosts(m *access.Member) {
+	external := externalHosts(s.outside.status, m.NodeID)
+	if m.NodeID == v1alpha1.BackupNodeID {
+		m.Hosts = resources.CertificateHosts(s.mq, m.NodeID, external...)
+		return
+	}
+
+	m.External = external
+	m.Internal = resources.ClientHost(s.mq, m.NodeID, plan.AdvertisesService(s.obs, m.NodeID))
+	if next := resources.ClientHost(s.mq, m.NodeID, s.obs.Services.Wanted); next != m.Internal {
+		m.NextInternal = next
+	}
+
+	more := external
+	if plan.UsesService(s.obs, m.NodeID) {
+		more = slices.Concat(external, resources.ServiceHosts(s.mq, s.podName(m.NodeID)))
+	}
+	m.Hosts = resources.CertificateHosts(s.mq, m.NodeID, more...)
 }
 
 // externalHosts returns the host names and IP addresses at which external clients can reach a member.

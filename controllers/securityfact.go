@@ -20,7 +20,15 @@ func securityFact(sec *security) plan.Security {
 		MembersWaiting: !sec.planned() || slices.ContainsFunc(sec.facts.Members, waiting),
 		Plaintext:      sec.step == identity.StepPlain,
 		Pending:        securityPending(sec),
+		NewAddresses:   newAddresses(sec.plan.NewAddresses),
 	}
+}
+
+func newAddresses(p access.AddressProblem) plan.Finding {
+	if p.Message == "" {
+		return plan.Finding{}
+	}
+	return plan.Finding{Reason: v1alpha1.ReasonAddressChangeBlocked, Message: p.Message, Stalled: !p.Temporary, Ends: plan.EndsByOwnTimeout}
 }
 
 // securityPending translates the reason of the condition Secured into what it means for Ready. An

@@ -63,6 +63,11 @@ const (
 	ReasonScalingVoters = "ScalingVoters"
 	// ReasonExternalPending: a load balancer or a Gateway is not ready for external clients yet.
 	ReasonExternalPending = "ExternalPending"
+	// ReasonServicePending: a member lacks the Service that spec.advertisedAddress asks for.
+	ReasonServicePending = "ServicePending"
+	// ReasonAddressChangeBlocked: no member is restarted for a change of spec.advertisedAddress, because a
+	// ResourceQuota rejects a Service, or the server certificate lacks the new names.
+	ReasonAddressChangeBlocked = "AddressChangeBlocked"
 	// ReasonResizingStorage: volumes are being expanded.
 	ReasonResizingStorage = "ResizingStorage"
 	// ReasonMigratingStorage: members are being moved to new PVCs (storage.migrate).
@@ -294,6 +299,8 @@ const (
 	// the name that the revision would have without them. Revisions with the same value are equivalent for
 	// voters.
 	AnnotationVotersRevision = "kraft-operator.io/voters-revision"
+	// AnnotationAdvertisedAddress is Service on the ControllerRevisions whose members advertise their Services.
+	AnnotationAdvertisedAddress = "kraft-operator.io/advertised-address"
 	// AnnotationExternalAddresses on a Pod lists the external address of each member. The member reads it
 	// as a file.
 	AnnotationExternalAddresses = "kraft-operator.io/external-addresses"

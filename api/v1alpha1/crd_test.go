@@ -241,7 +241,7 @@ func TestEffectiveShowsEveryDefault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"upgradePolicy":"Manual","voters":3,"observers":0,` +
+	const want = `{"upgradePolicy":"Manual","advertisedAddress":"Pod","voters":3,"observers":0,` +
 		`"storage":{"size":"1Gi","accessMode":"ReadWriteOnce","whenDeleted":"Retain","whenScaled":"Retain"},` +
 		`"raft":{"electionTimeout":"1s","fetchTimeout":"2s","electionBackoffMax":"1s","requestTimeout":"2s","appendLinger":"0s"},` +
 		`"segmentBytes":"128Mi",` +

@@ -43,6 +43,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 		s.Image = nil
 	}
 	fill(&s.UpgradePolicy, UpgradeManual)
+	fill(&s.AdvertisedAddress, AdvertisePod)
 	fill(&s.Voters, VotersSpec{})
 	fill(&s.Voters.Replicas, DefaultVoters)
 	fill(&s.Observers.Replicas, 0)
@@ -79,9 +80,10 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 func Effective(spec *MetadataQuorumSpec) *EffectiveStatus {
 	s := Resolve(spec)
 	e := &EffectiveStatus{
-		UpgradePolicy: *s.UpgradePolicy,
-		Voters:        *s.Voters.Replicas,
-		Observers:     *s.Observers.Replicas,
+		UpgradePolicy:     *s.UpgradePolicy,
+		AdvertisedAddress: *s.AdvertisedAddress,
+		Voters:            *s.Voters.Replicas,
+		Observers:         *s.Observers.Replicas,
 		Storage: EffectiveStorage{
 			Size: s.Storage.Size.String(), AccessMode: *s.Storage.AccessMode,
 			WhenDeleted: *s.Storage.WhenDeleted, WhenScaled: *s.Storage.WhenScaled,

@@ -106,6 +106,13 @@ type MetadataQuorumSpec struct {
 	// +optional
 	Storage *StorageSpec `json:"storage,omitempty"`
 
+	// AdvertisedAddress selects the address to which members send clients in the cluster. With Pod, it is
+	// the DNS name of the member's Pod, whose IP address changes with each restart. With Service, each
+	// member gets a ClusterIP Service, whose address never changes, so that clients without short
+	// timeouts do not pause in updates and drains. A change triggers a rolling update. Default: Pod.
+	// +optional
+	AdvertisedAddress *AdvertisedAddress `json:"advertisedAddress,omitempty"`
+
 	// External exposes the quorum to clients outside the Kubernetes cluster. Adding or removing it
 	// triggers a rolling update. Other changes apply without a restart.
 	// +optional
@@ -181,6 +188,18 @@ const (
 	UpgradeManual UpgradePolicy = "Manual"
 	// UpgradeFollow makes the members use the operator's image.
 	UpgradeFollow UpgradePolicy = "Follow"
+)
+
+// AdvertisedAddress is the kind of address at which clients in the cluster reach each member.
+// +kubebuilder:validation:Enum=Pod;Service
+type AdvertisedAddress string
+
+// The values of AdvertisedAddress.
+const (
+	// AdvertisePod makes a member advertise its Pod, such as orders-0.orders-peers.shop.svc.
+	AdvertisePod AdvertisedAddress = "Pod"
+	// AdvertiseService makes a member advertise its own Service, such as orders-0.shop.svc.
+	AdvertiseService AdvertisedAddress = "Service"
 )
 
 // VotersSpec configures the voters.

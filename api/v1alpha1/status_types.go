@@ -137,6 +137,9 @@ type StallStatus struct {
 type EffectiveStatus struct {
 	// UpgradePolicy is the effective spec.upgradePolicy.
 	UpgradePolicy UpgradePolicy `json:"upgradePolicy"`
+	// AdvertisedAddress is the effective spec.advertisedAddress.
+	// +optional
+	AdvertisedAddress AdvertisedAddress `json:"advertisedAddress,omitempty"`
 	// Voters is the effective spec.voters.replicas.
 	Voters int32 `json:"voters"`
 	// Observers is the effective spec.observers.replicas.

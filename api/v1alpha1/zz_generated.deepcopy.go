@@ -733,6 +733,11 @@ func (in *MetadataQuorumSpec) DeepCopyInto(out *MetadataQuorumSpec) {
 		*out = new(StorageSpec)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.AdvertisedAddress != nil {
+		in, out := &in.AdvertisedAddress, &out.AdvertisedAddress
+		*out = new(AdvertisedAddress)
+		**out = **in
+	}
 	if in.External != nil {
 		in, out := &in.External, &out.External
 		*out = new(ExternalSpec)

@@ -6,6 +6,7 @@ kind: MetadataQuorum
 metadata:
   name: orders
 spec:
+  advertisedAddress: Service # each member keeps its address when its Pod is replaced
   voters:
     replicas: 3
   observers:

@@ -50,6 +50,9 @@ type Member struct {
 	Before040 bool           // it responds, and runs a release older than 0.4.0
 	Follows   bool           // the leader reports it as caught up
 	Access    *status.Access // the files that it reports as loaded; nil if it reports none
+
+	// NextInternal replaces Internal once a change of spec.advertisedAddress has restarted it. It is "" if no change is due.
+	NextInternal string
 }
 
 // Secret is one of the quorum's Secrets.

@@ -22,6 +22,8 @@ type Plan struct {
 	// Unknown is true if the quorum would be secured, except that members which do not respond may lack their files.
 	Unknown bool
 	Overdue bool // a running member has not loaded its new files in time
+
+	NewAddresses AddressProblem
 }
 
 // Write creates, updates or deletes a Secret.
@@ -60,6 +62,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 	s := propagationOf(f, members, r.propagationTimeout(f))
 	p := r.report(f, s)
 	p.Overdue = len(s.late) > 0
+	p.NewAddresses = r.addressProblem(f)
 	if moved, err := r.advance(f, s); err != nil {
 		return Plan{}, err
 	} else if moved {

@@ -276,7 +276,7 @@ func belongsTo(mq *v1alpha1.MetadataQuorum, object corev1.ObjectReference) bool 
 		"Pod":                   `-\d+(-format|-recover)?|-backup`,
 		"PersistentVolumeClaim": `-\d+-[0-9a-z]{8}`,
 		"PodDisruptionBudget":   `-(voters|observers)`,
-		"Service":               `-peers|-bootstrap|` + route,
+		"Service":               `-peers|-bootstrap|-\d+|` + route,
 		resources.TCPRoute:      route,
 		resources.TLSRoute:      route,
 	}[object.Kind]

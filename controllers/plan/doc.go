@@ -15,7 +15,7 @@
 // Once the identity record exists, every step maintains the shared objects, revisions, owner
 // references, PVC sizes and the number of observers, and creates missing Pods. It also replaces pending
 // PVCs of a corrected spec (discard.go), and records the stable image on the PVCs (image.go).
-// It closes a PDB while clients cannot reach a replaced Pod (drain.go).
+// It closes a PDB while clients cannot reach a replaced Pod (drain.go), and maintains the members' Services (services.go).
 // These actions do not depend on the rules, and never stop a running voter.
 //
 // # Rules
@@ -44,12 +44,14 @@
 // The remaining rules only report why the spec is not in effect yet:
 //
 //	voterLost               the replacement of a lost disk has to wait
+//	addressChangeBlocked    the members' new addresses would not work, so the rollout has not been tried
 //	strandedMember          the rollout has skipped a member whose disk is on a cordoned, tainted or excluded node
 //	growing                 a volume is being expanded, and no member is down
 //	settle                  a member is not ready, not caught up, or has just started
 //	dataLimit               the leader accepts only tombstones
 //	migrating               PVCs remain that storage.migrate has to replace
 //	notModified             a volume cannot get the VolumeAttributesClass in the spec
+//	servicePending          a member lacks the Service that it advertises
 //	externalPending         a load balancer or route is not ready
 //	notRestored             spec.restore names a point that the existing data is not from
 //	securityPending         certificates, users or the security mode have not reached all members

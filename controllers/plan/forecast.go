@@ -170,7 +170,8 @@ func (f *Forecast) record(a Action, c *simulation) {
 		f.LeaderMoves = f.LeaderMoves || a.Leader == f.Leader
 	case CreateClaim, ResizeClaim, ModifyClaim, ParkClaim, UnparkClaim, DeleteClaim, DiscardClaim, OwnClaim:
 		f.Claims = append(f.Claims, a)
-	case CreateShared, ApplyShared, ApplyExternal, DeleteExternal, WriteSecrets, ProtectClaim, CreateBackupPod, DeleteBackupPod:
+	case CreateShared, ApplyShared, ApplyMemberService, DeleteMemberService, ApplyExternal, DeleteExternal,
+		WriteSecrets, ProtectClaim, CreateBackupPod, DeleteBackupPod:
 		f.Others = append(f.Others, a)
 	default:
 	}

@@ -39,6 +39,7 @@ func newSimulation(o Observation) *simulation {
 	c.o.Claims, c.o.Pods, c.o.FormatPods = slices.Clone(o.Claims), slices.Clone(o.Pods), slices.Clone(o.FormatPods)
 	c.o.Shared, c.o.Revisions, c.o.Orphans = slices.Clone(o.Shared), slices.Clone(o.Revisions), slices.Clone(o.Orphans)
 	c.o.External.Objects, c.o.External.Surplus = slices.Clone(o.External.Objects), slices.Clone(o.External.Surplus)
+	c.o.Services.Live = slices.Clone(o.Services.Live)
 	c.o.Budgets = slices.Clone(o.Budgets)
 	c.o.Memory.PodRevisions = map[string]string{}
 	maps.Copy(c.o.Memory.PodRevisions, o.Memory.PodRevisions)
@@ -189,6 +190,11 @@ func (c *simulation) applyToObjects(a Action) bool {
 		c.budget(a.Pool).ClosedUntil = a.Until
 	case OpenBudget:
 		c.budget(a.Pool).ClosedUntil = time.Time{}
+	case ApplyMemberService:
+		c.deleteService(a.NodeID)
+		o.Services.Live = append(o.Services.Live, MemberService{NodeID: a.NodeID, UID: c.uid(), State: SharedCurrent})
+	case DeleteMemberService:
+		c.deleteService(a.NodeID)
 	case ApplyExternal:
 		makeCurrent(o.External.Objects, a.Kind, a.Name)
 	case DeleteExternal:
@@ -217,6 +223,10 @@ func makeCurrent(objects []Shared, kind Kind, name string) {
 			objects[i].State = SharedCurrent
 		}
 	}
+}
+
+func (c *simulation) deleteService(id int32) {
+	c.o.Services.Live = slices.DeleteFunc(c.o.Services.Live, func(s MemberService) bool { return s.NodeID == id })
 }
 
 func (c *simulation) uid() types.UID {

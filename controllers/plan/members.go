@@ -217,7 +217,7 @@ func (o Observation) onOldRevision(p *Pod) bool {
 // a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
 // revision; tried is true for the others. A member whose node the wanted revision excludes keeps the one that it had.
 func revisionForNewPod(o Observation, m member, tried bool) string {
-	if last := revisionToStay(o, m); last != "" {
+	if last := cmp.Or(revisionToStay(o, m), revisionBeforeAddressChange(o, m)); last != "" {
 		return last
 	}
 	wanted, fallback := o.Revision.Name, fallbackRevision(o)
@@ -293,10 +293,15 @@ func (o Observation) unplacedObserver(m member) bool {
 }
 
 // overQuota reports whether m is not in the voter set and has no Pod because a ResourceQuota rejected
-// it.
+// it, or because the last reconcile could not create its Service.
 func (o Observation) overQuota(m member) bool {
-	return m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id) &&
-		!slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
+	if m.pod != nil {
+		return false
+	}
+
+	lacksService := slices.Contains(o.Memory.WithoutPod, m.id) && o.awaitsService(m.id)
+	rejected := lacksService || slices.Contains(o.Memory.OverQuota, m.id)
+	return rejected && !slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
 }
 
 // voterFreesQuota reports whether a voter is about to get a new Pod. A ResourceQuota stops counting
@@ -377,6 +382,11 @@ func serves(o Observation, revision string) bool {
 
 // revisionStored reports whether the wanted revision is stored, so that a deleted Pod can be recreated.
 func revisionStored(o Observation) bool { return o.Revision.Stored && o.Revision.Config }
+
+// restartAppliesRevision reports whether the wanted revision is stored, and a restarted member may get it.
+func restartAppliesRevision(o Observation) bool {
+	return revisionStored(o) && GateAddressChange(o).Reason == ""
+}
 
 // accountExists reports whether the ServiceAccount exists. The API server rejects Pods without it.
 func accountExists(o Observation) bool {

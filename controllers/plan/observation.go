@@ -43,6 +43,7 @@ type Observation struct {
 	NamespaceDeleting bool
 	Shared            []Shared     // every shared object that should exist, by kind, then name
 	Budgets           []PoolBudget // the PDBs among them that exist, by name
+	Services          MemberServices
 	External          External
 	Security          Security
 	Backup            Backup

@@ -59,12 +59,14 @@ var runningRules = []rule{
 	{check: "Rollout", apply: rolloutOrVoterChange, needsLeader: true},
 	{check: "Voters", apply: changeVoters, needsLeader: true},
 	{check: "LostDisks", apply: voterLost, needsLeader: true},
+	{check: "AddressChange", apply: addressChangeBlocked},
 	{check: "StrandedMembers", apply: strandedMember, needsLeader: true},
 	{check: "VolumeSize", apply: growing},
 	{check: "Members", apply: settle, needsLeader: true},
 	{check: "DataLimit", apply: dataLimit, needsLeader: true},
 	{check: "Migration", apply: migrating},
 	{check: "VolumeAttributes", apply: notModified},
+	{check: "Services", apply: servicePending},
 	{check: "External", apply: externalPending},
 	{check: "RestorePoint", apply: notRestored, needsLeader: true},
 	{check: "Security", apply: securityPending},
@@ -169,6 +171,7 @@ func standing(o Observation) []Action {
 	}
 	var acts []Action
 	acts = append(acts, shared(o)...)
+	acts = append(acts, memberServices(o)...)
 	acts = append(acts, external(o)...)
 	acts = append(acts, revisions(o)...)
 	acts = append(acts, orphans(o)...)
@@ -311,7 +314,7 @@ func missingPods(o Observation) []Action {
 	var first, last []member
 	for _, m := range members(o) {
 		switch {
-		case !m.missing(o), o.overQuota(m) && (voterFreesQuota(o) || observerFreesQuota(o, m.id)):
+		case !m.missing(o), o.awaitsService(m.id), o.overQuota(m) && (voterFreesQuota(o) || observerFreesQuota(o, m.id)):
 		case o.joins(m), m.observer && slices.Contains(o.Memory.WithoutPod, m.id):
 			last = append(last, m)
 		default:

@@ -93,7 +93,8 @@ func (o Observation) starting(p *Pod) bool {
 // wanted revision does not spread it, and may need only a new mount of its volume.
 func mayReplaceBroken(o Observation, next member) bool {
 	spreadsFailure := o.onOldRevision(next.pod) && revisionFailsElsewhere(o, next)
-	if !revisionStored(o) || spreadsFailure {
+	staysOutdated := !restartAppliesRevision(o) && !o.olderThanRestart(next.pod)
+	if !revisionStored(o) || spreadsFailure || staysOutdated {
 		return false
 	}
 	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) && !o.overQuota(m) })
@@ -163,7 +164,7 @@ func firstBrokenVoter(o Observation) Finding {
 		if !m.pod.existsNotTerminating() {
 			continue
 		}
-		if replaceable := revisionStored(o) && !m.mayBeExcluded() && !m.pod.Silent; replaceable && o.outdated(m.pod) {
+		if replaceable := restartAppliesRevision(o) && !m.mayBeExcluded() && !m.pod.Silent; replaceable && o.outdated(m.pod) {
 			continue
 		}
 		lasts := m.pod.Rejected || o.outOfService(m.pod) || o.unready(m.pod) > o.stallsAfter(m.pod.Problem)

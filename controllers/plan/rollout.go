@@ -45,7 +45,7 @@ func rolloutOrVoterChange(o Observation) (Step, bool) {
 // After each eviction, missingPods recreates the Pod, and the gates wait until the member has been
 // ready and caught up for minReadySeconds. The rule settle waits for the last one.
 func rollout(o Observation) (Step, bool) {
-	if o.Revision.Name == "" {
+	if o.Revision.Name == "" || GateAddressChange(o).Reason != "" {
 		return Step{}, false
 	}
 	var followers, observers []member

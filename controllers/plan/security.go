@@ -13,6 +13,8 @@ type Security struct {
 	Plaintext      bool // the members do not use TLS yet
 	// Pending explains why spec.security is not in effect. It is zero if it is.
 	Pending Finding
+	// NewAddresses explains why clients could not verify the members after a change of spec.advertisedAddress.
+	NewAddresses Finding
 }
 
 // writeSecrets returns the action that writes the Secrets, if one is due. It comes first in a step, so

@@ -61,8 +61,12 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 	}
 	var listeners, advertised []string
 	for _, l := range all {
+		host := config.Reference(envHost)
+		if l.name == config.Client && WantsServices(mq) {
+			host = serviceHost(mq, config.Reference(envNodeID))
+		}
 		listeners = append(listeners, fmt.Sprintf("%s://:%d", l.name, l.port))
-		advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l.name, config.Reference(envHost), l.port))
+		advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l.name, host, l.port))
 	}
 	return with(optional, map[string]string{
 		"node.id": config.Reference(envNodeID),

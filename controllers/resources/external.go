@@ -67,27 +67,14 @@ func (e ExternalEndpoint) Name() string {
 	return e.fill(e.Quorum.Name + "-external-" + memberPlaceholder)
 }
 
-// Service builds the endpoint's Service. It also selects a member that is not ready, because clients
-// need a new leader before its readiness probe passes.
+// Service builds the endpoint's Service.
 func (e ExternalEndpoint) Service() *corev1.Service {
 	spec := e.Quorum.Spec.External
-	s := &corev1.Service{
-		TypeMeta:   typeMeta("v1", "Service"),
-		ObjectMeta: e.meta(),
-		Spec: corev1.ServiceSpec{
-			Type:                     corev1.ServiceTypeClusterIP,
-			Selector:                 memberSelector(e.Quorum.Name),
-			Ports:                    []corev1.ServicePort{port(externalName, ExternalPort)},
-			LoadBalancerClass:        spec.LoadBalancerClass,
-			LoadBalancerSourceRanges: spec.SourceRanges,
-
-			AllocateLoadBalancerNodePorts: spec.AllocateLoadBalancerNodePorts,
-		},
-	}
-	if e.NodeID != AnyMember {
-		s.Spec.Selector[v1alpha1.LabelNodeID] = strconv.Itoa(int(e.NodeID))
-		s.Spec.PublishNotReadyAddresses = true
-	} else {
+	s := serviceOfMember(e.Quorum, e.meta(), e.NodeID, port(externalName, ExternalPort))
+	s.Spec.LoadBalancerClass = spec.LoadBalancerClass
+	s.Spec.LoadBalancerSourceRanges = spec.SourceRanges
+	s.Spec.AllocateLoadBalancerNodePorts = spec.AllocateLoadBalancerNodePorts
+	if e.NodeID == AnyMember {
 		// Some admission policies forbid two Services with the same selector. The members of every release have this label.
 		s.Spec.Selector[partOfLabel] = partOf
 	}

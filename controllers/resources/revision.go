@@ -64,6 +64,9 @@ func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any
 	if mq.Spec.External != nil {
 		inputs["external"] = true
 	}
+	if WantsServices(mq) {
+		inputs["advertisedAddress"] = v1alpha1.AdvertiseService
+	}
 	sum := sha256.Sum256([]byte(encode(inputs))) // JSON encoding sorts map keys, so the hash is stable
 	return mq.Name + "-" + hex.EncodeToString(sum[:5])
 }
@@ -147,6 +150,9 @@ func Revision(mq *v1alpha1.MetadataQuorum, s *Stored, number int64) *appsv1.Cont
 	}
 	if voters := VotersRevisionName(mq, s.Image); voters != r.Name {
 		r.Annotations = map[string]string{v1alpha1.AnnotationVotersRevision: voters}
+	}
+	if WantsServices(mq) {
+		metav1.SetMetaDataAnnotation(&r.ObjectMeta, v1alpha1.AnnotationAdvertisedAddress, string(v1alpha1.AdvertiseService))
 	}
 	return r
 }

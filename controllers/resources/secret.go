@@ -56,8 +56,7 @@ func ReadSecret(mq *v1alpha1.MetadataQuorum, s *corev1.Secret) access.Secret {
 func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string) []string {
 	hosts := []string{"localhost", "127.0.0.1"} // for kubectl port-forward
 	for _, name := range []string{plan.PodName(mq.Name, nodeID) + "." + PeersService(mq.Name), PeersService(mq.Name), BootstrapService(mq.Name)} {
-		long := name + "." + mq.Namespace
-		hosts = append(hosts, name, long, long+".svc", long+".svc.cluster.local")
+		hosts = append(hosts, ServiceHosts(mq, name)...)
 	}
 	if mq.Spec.Security != nil {
 		hosts = append(hosts, mq.Spec.Security.DNSNames...)
@@ -65,6 +64,12 @@ func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string)
 	hosts = append(hosts, more...)
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
+}
+
+// ServiceHosts returns the forms in which clients may write a name in the quorum's namespace.
+func ServiceHosts(mq *v1alpha1.MetadataQuorum, name string) []string {
+	long := name + "." + mq.Namespace
+	return []string{name, long, long + ".svc", long + ".svc.cluster.local"}
 }
 
 // MountSecret mounts a member's Secret in its Pod. The mount is not part of a revision, so Pods from

@@ -44,7 +44,7 @@ var managedKeys = map[string]string{
 
 	"topic.name":                                "spec.topic",
 	"listeners":                                 "spec.external",
-	"advertised.listeners":                      "spec.external",
+	"advertised.listeners":                      "spec.advertisedAddress or spec.external",
 	"external.addresses.file":                   "spec.external",
 	"listener.security.protocol.map":            "spec.security",
 	"controller.quorum.voters":                  "spec.voters",

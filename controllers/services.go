@@ -1,0 +1,75 @@
+package controllers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+// This file reads and writes the Services that members advertise if spec.advertisedAddress is Service.
+
+// observeMemberServices finds the members' Services, and the revisions that advertise them.
+func (r *MetadataQuorumReconciler) observeMemberServices(ctx context.Context, s *scope) error {
+	found := &s.obs.Services
+	found.Wanted = resources.WantsServices(s.mq)
+	for i := range s.revisions {
+		if resources.AdvertisesServices(&s.revisions[i]) {
+			found.Advertising = append(found.Advertising, s.revisions[i].Name)
+		}
+	}
+
+	// The cache is enough to find leftovers. But a quota would reject a Service that exists and is not cached yet.
+	var from client.Reader = r.Client
+	if found.Wanted {
+		from = s.from
+	}
+	var services corev1.ServiceList
+	if err := from.List(ctx, &services, s.labelled()...); err != nil {
+		return fmt.Errorf("list Services: %w", err)
+	}
+
+	s.services = map[int32]*corev1.Service{}
+	for i := range services.Items {
+		live := &services.Items[i]
+		if id, ok := resources.MemberOfService(s.mq, live); ok && ownership(s.mq, live) == ours {
+			s.services[id] = live
+			found.Live = append(found.Live, plan.MemberService{NodeID: id, UID: live.UID, State: stateOf(live, resources.MemberService(s.mq, id))})
+		}
+	}
+	slices.SortFunc(found.Live, func(a, b plan.MemberService) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	return nil
+}
+
+// applyMemberService creates or updates a member's Service. No Service frees its quota by itself, so a
+// quota that keeps spec.advertisedAddress from changing stalls the quorum at once.
+func (r *MetadataQuorumReconciler) applyMemberService(ctx context.Context, s *scope, a plan.ApplyMemberService) error {
+	want := resources.MemberService(s.mq, a.NodeID)
+	if a.UID != "" {
+		return r.applyCreated(ctx, s.services[a.NodeID], want)
+	}
+
+	err := r.create(ctx, s.mq, want)
+	refused, ok := errors.AsType[*refusal](err)
+	if !ok || !strings.Contains(refused.Message, "exceeded quota") {
+		return err
+	}
+
+	need := fmt.Sprintf("spec.advertisedAddress: Service needs one Service for each of the %d members", len(plan.Members(s.obs)))
+	if s.obs.Services.Wanted && plan.AddressChanges(s.obs) {
+		refused.Reason, refused.Stalled = v1alpha1.ReasonAddressChangeBlocked, true
+		refused.Message += ". " + need + ", and no member restarts without them: add them to the ResourceQuota, or remove the field"
+	} else {
+		refused.Message += ". " + need + ": add them to the ResourceQuota"
+	}
+	return refused
+}
