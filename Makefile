@@ -221,6 +221,7 @@ test-core: ## Run the long tests of the server, those of storage, elections, rea
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
+	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/cli -run '^TestCallersDoNotWaitForTheThrottle$$' -readers=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/cli/internal/keyfiles -run RandomHistories -histories=100
 	$(GO_TEST) -timeout=1h -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 

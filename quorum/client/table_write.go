@@ -105,6 +105,9 @@ func withRejections(err error, conflicts int) error {
 func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 	// Read from the leader. An observer's lag would delay every write, and cause conflicts.
 	t.reader.preferLeader()
+	t.reader.writes.Add(1)
+	defer t.reader.writes.Add(-1)
+
 	w := tx.batch()
 	at, err := t.requester.write(ctx, w)
 	// If the leader rejects a retry, an earlier attempt with an unknown outcome may still have been

@@ -46,6 +46,19 @@ func (r *Replica) read(e Read) {
 	r.reads = append(r.reads, p)
 }
 
+// awaitRead exempts a parked read from the throttle, and responds if only that has held it.
+func (r *Replica) awaitRead(e AwaitRead) {
+	i := slices.IndexFunc(r.reads, func(p parkedRead) bool { return p.request.Conn == e.Conn })
+	if i < 0 {
+		return
+	}
+
+	r.reads[i].request.Awaited = true
+	if r.tryRead(r.reads[i], false) {
+		r.reads = slices.Delete(r.reads, i, i+1)
+	}
+}
+
 // releaseReads completes every parked read that has enough records or has timed out.
 func (r *Replica) releaseReads(grown bool) {
 	if r.now >= r.throttle.due() {
@@ -85,7 +98,7 @@ func (r *Replica) tryRead(p parkedRead, last bool) bool {
 		return true
 	}
 	hasEnough := e.MinBytes <= 0 || (e.Offset < end && r.groupState.DataBytes() >= p.enough)
-	if !last && (!hasEnough || (e.Offset < end && r.throttle.holds(e.Offset, r.now))) {
+	if !last && (!hasEnough || (e.Offset < end && !e.Awaited && r.throttle.holds(e.Offset, r.now))) {
 		return false
 	}
 	switch {

@@ -9,7 +9,7 @@ import (
 // readThrottle limits how often many tailing consumers get a response. If every commit triggered a
 // response to each of them, the member would have little time left for appends. So after it has
 // responded to many consumers at once, those that are caught up wait for a short time. Consumers that
-// are still catching up never wait.
+// are still catching up never wait, and neither does a read that a caller waits for (Read.Awaited).
 type readThrottle struct {
 	end   int64        // end of the topic at the last round of responses
 	until raft.Instant // caught-up consumers get no newer records before this time

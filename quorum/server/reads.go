@@ -46,6 +46,10 @@ func (m fetchMember) Ask(read replica.Read, then func(replica.ReadResult, wire.L
 	}
 }
 
+func (m fetchMember) Tell(event replica.Event) {
+	_ = m.Post(func(l *Loop) { l.step(event) }) // fails only if the loop has ended
+}
+
 // forReads returns the request as package fetch sees it.
 func (s *server) forReads(r *request) *fetch.Request {
 	return &fetch.Request{Request: r.Request, Conn: r.conn, Codec: r.codec, Responder: responder{server: s, request: r}}

@@ -129,6 +129,9 @@ type Conn struct {
 	// with a redirect to an unknown member, and ComesBack that it leaves a member that is gone.
 	// Like Session, they belong to Handle.
 	Named, Redirectable, ComesBack bool
+	// MayBeThrottled says that the last Fetch was a Table's, and is subject to the throttle for readers.
+	// It also belongs to Handle.
+	MayBeThrottled bool
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
 	// Limits.QueuedBytes.

@@ -129,8 +129,8 @@ func (s *Service) expirePolls(deadline raft.Instant) {
 	}
 }
 
-// Hurry makes the poll of a connection eager. A Table asks for that when a caller waits for its position.
-func (s *Service) Hurry(conn *transport.Conn) {
+// hurryPoll makes the poll of a connection eager.
+func (s *Service) hurryPoll(conn *transport.Conn) {
 	s.polls.mu.Lock()
 	p := s.polls.byConn[conn]
 	waited := false
