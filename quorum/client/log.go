@@ -115,7 +115,7 @@ const (
 	FromEarliest int64 = -2
 )
 
-// Close closes all connections.
+// Close interrupts the calls in progress, and closes all connections. An interrupted append may still be committed.
 func (l *Log) Close() {
 	l.kafka.Close()
 	l.requester.close()
@@ -124,6 +124,9 @@ func (l *Log) Close() {
 // Ping checks that a bootstrap server responds, so that a wrong address is reported at once instead of
 // after all retries. A server that times out is retried after the others, until the context ends.
 func (l *Log) Ping(ctx context.Context) error {
+	ctx, done := l.requester.untilClosed(ctx)
+	defer done()
+
 	s := l.requester.session
 	s.forget(s.topology())
 	_, err := l.requester.leader(ctx)
@@ -131,6 +134,8 @@ func (l *Log) Ping(ctx context.Context) error {
 	// An append explains a missing role or another topic better.
 	case err == nil, errors.Is(err, errKnowsNoLeader), hasCode(err, wire.TopicAuthorization), hasCode(err, raft.UnknownTopicOrPartition):
 		return nil
+	case errors.Is(context.Cause(ctx), ErrClosed):
+		return ErrClosed
 	case expired(ctx):
 		return errors.New("the time is up: use the CLIENT address of a member")
 	case errors.Is(err, errClosed):
@@ -209,6 +214,9 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 // topicName returns the name of the topic, which franz-go needs. The first call asks the leader.
 func (l *Log) topicName(ctx context.Context) (string, error) {
 	if l.topic.Load() == nil {
+		ctx, done := l.requester.untilClosed(ctx)
+		defer done()
+
 		err := l.requester.onLeader(ctx, func(k *conn, _ topology) error {
 			l.topic.Store(new(k.topic))
 			return nil
@@ -232,6 +240,10 @@ func (l *Log) AppendBatch(ctx context.Context, records ...Record) (int64, error)
 	if err := l.order.wait(ctx); err != nil {
 		return -1, err
 	}
+
+	ctx, done := l.requester.untilClosed(ctx)
+	defer done()
+
 	at, err := l.requester.write(ctx, &batchWrite{records: records})
 	if err != nil {
 		return -1, err

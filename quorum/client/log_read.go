@@ -14,6 +14,9 @@ import (
 // End returns the offset after the last committed record. It waits for an election to finish, and for
 // the new leader to commit its first record: before that, the leader does not know what is committed.
 func (l *Log) End(ctx context.Context) (int64, error) {
+	ctx, done := l.requester.untilClosed(ctx)
+	defer done()
+
 	end, err := l.requester.end(ctx)
 	if err != nil {
 		return -1, err
@@ -87,6 +90,10 @@ func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source
 		err = fromLeader(ctx)
 		return end, nil, err
 	}
+
+	ctx, done := l.requester.untilClosed(ctx)
+	defer done()
+
 	l.monitor.addPending(1)
 	defer l.monitor.addPending(-1)
 	source, err = l.requester.leaderOrCopy(ctx, l.requester.session.client.timeout()/3, Position{}, fromLeader)
@@ -126,6 +133,9 @@ type span struct {
 }
 
 func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error) {
+	ctx, done := l.requester.untilClosed(ctx)
+	defer done()
+
 	if s.from == FromLatest {
 		if s.from, err = l.End(ctx); err != nil {
 			return err

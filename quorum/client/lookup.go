@@ -43,7 +43,7 @@ type question struct {
 var errKnowsNoLeader = errors.New("knows no leader")
 
 // leader returns the known topology, or else the result of a lookup. While members are silent, it waits for them.
-func (s *session) leader(ctx context.Context, closed <-chan struct{}) (topology, error) {
+func (s *session) leader(ctx context.Context) (topology, error) {
 	s.mu.Lock()
 	if t := s.known; t.leader != "" {
 		s.mu.Unlock()
@@ -64,8 +64,6 @@ func (s *session) leader(ctx context.Context, closed <-chan struct{}) (topology,
 		return l.found, l.err
 	case <-ctx.Done():
 		return topology{}, ctx.Err()
-	case <-closed:
-		return topology{}, ErrClosed
 	}
 }
 
@@ -272,7 +270,7 @@ func (s *session) ask(m *member, probing bool) {
 }
 
 func (s *session) askMember(m *member, p purpose, asked time.Time) (t topology, err error) {
-	got := s.awaitResult(s.life, nil, s.request(m.address, p))
+	got := s.awaitResult(s.life, s.request(m.address, p))
 	k := got.conn
 	if k == nil {
 		return got.told, got.err

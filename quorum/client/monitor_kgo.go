@@ -35,7 +35,10 @@ func (q *requester) dialForKgo(ctx context.Context, _, address string) (net.Conn
 	// franz-go does not notice during a dial that an append's context has ended.
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	k, err := q.session.acquire(ctx, q.closed, address, forKgo)
+	ctx, done := q.untilClosed(ctx)
+	defer done()
+
+	k, err := q.session.acquire(ctx, address, forKgo)
 	if err != nil {
 		return nil, kgoDialError(err)
 	}

@@ -72,29 +72,24 @@ func (s *session) member(address string) *member {
 	return m
 }
 
-// acquire returns an idle connection to the address, or the next one that is released or opened. It also returns when the
-// channel closed is closed.
-func (s *session) acquire(ctx context.Context, closed <-chan struct{}, address string, p purpose) (*conn, error) {
-	got := s.awaitResult(ctx, closed, s.request(address, p))
+// acquire returns an idle connection to the address, or the next one that is released or opened.
+func (s *session) acquire(ctx context.Context, address string, p purpose) (*conn, error) {
+	got := s.awaitResult(ctx, s.request(address, p))
 	return got.conn, got.err
 }
 
 // awaitResult is the wait of acquire.
-func (s *session) awaitResult(ctx context.Context, closed <-chan struct{}, w *waiter) acquired {
+func (s *session) awaitResult(ctx context.Context, w *waiter) acquired {
 	if len(w.result) > 0 {
 		return <-w.result
 	}
-	var err error
 	select {
 	case got := <-w.result:
 		return got
 	case <-ctx.Done():
-		err = withAddress(w.address, context.Cause(ctx))
-	case <-closed:
-		err = ErrClosed
+		s.abandon(w)
+		return acquired{err: withAddress(w.address, context.Cause(ctx))}
 	}
-	s.abandon(w)
-	return acquired{err: err}
 }
 
 // request is acquire without the wait. The caller must receive the result, or call abandon.

@@ -25,8 +25,9 @@ type requester struct {
 	session *session
 	monitor *monitor
 	slots   chan struct{} // limits the requests in flight to the leader; each uses its own connection
-	closed  chan struct{}
-	close   func() // may be called more than once
+	close   func()        // may be called more than once
+
+	life context.Context //nolint:containedctx // it is no caller's context, but ends with close
 
 	mu        sync.Mutex
 	producers []producer // idle producers, for later writes to reuse
@@ -36,21 +37,33 @@ const maxInFlight = 16
 
 // newRequester returns a requester that leaves the session when it is closed.
 func newRequester(s *session) *requester {
-	q := &requester{session: s, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight), closed: make(chan struct{})}
+	life, end := context.WithCancel(context.Background())
+	q := &requester{session: s, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight), life: life}
 	q.close = sync.OnceFunc(func() {
-		close(q.closed)
+		end()
 		s.leave()
 	})
 	return q
 }
 
+// untilClosed returns a context that also ends when the requester is closed, with the cause ErrClosed. Each call of a Table or
+// Log that waits for a member begins with it.
+func (q *requester) untilClosed(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	stop := context.AfterFunc(q.life, func() { cancel(ErrClosed) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
 func (q *requester) leader(ctx context.Context) (topology, error) {
-	return q.session.leader(ctx, q.closed)
+	return q.session.leader(ctx)
 }
 
 // acquire returns a connection whose requests report to the monitor. Close it, or release it to the session.
 func (q *requester) acquire(ctx context.Context, address string, p purpose) (*conn, error) {
-	k, err := q.session.acquire(ctx, q.closed, address, p)
+	k, err := q.session.acquire(ctx, address, p)
 	if err != nil {
 		return nil, err
 	}
@@ -89,10 +102,8 @@ func (q *requester) onLeader(ctx context.Context, f func(*conn, topology) error)
 func (q *requester) retry(ctx context.Context, attempt func() error) error {
 	var last error
 	for began := time.Now(); ; {
-		select {
-		case <-q.closed:
+		if q.life.Err() != nil {
 			return ErrClosed
-		default:
 		}
 		epoch := q.session.topology().epoch
 		err := attempt()
@@ -133,6 +144,9 @@ var ErrNoLeader = errors.New("the quorum has no leader that can be reached")
 
 // interrupted is the error for a context that has ended, with the best explanation available.
 func (q *requester) interrupted(ctx context.Context, last error) error {
+	if errors.Is(context.Cause(ctx), ErrClosed) {
+		return ErrClosed
+	}
 	err := ctx.Err()
 	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
 		err = silence

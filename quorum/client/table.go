@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ErrClosed is returned by the methods of a Table after Close.
+// ErrClosed is returned by the methods of a Table or Log after Close, and by the calls that Close interrupts.
 var ErrClosed = errors.New("the client is closed")
 
 // Table is the current value of each key, held in memory and kept up to date in the background.
@@ -161,7 +161,8 @@ func (t *Table) waitsAfter(err error) bool {
 	return (t.options.KeepTrying && mayStartLater) || t.requester.session.mayFindLeader(err)
 }
 
-// Close stops following the log, and closes all connections. Get and List keep returning the last state.
+// Close stops following the log, interrupts the calls in progress, and closes all connections. An interrupted write may fail with
+// ErrUnknownOutcome. Get and List keep returning the last state.
 func (t *Table) Close() {
 	t.stop()
 	t.requester.close()
@@ -278,10 +279,16 @@ func (t *Table) waitUntil(ctx context.Context, timeout <-chan time.Time, ok func
 	}
 }
 
-// limit applies the idle timeout to a context.
+// limit returns the context of a call, which also ends with the idle timeout and with Close.
 func (t *Table) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, done := t.requester.untilClosed(ctx)
 	if t.options.IdleTimeout <= 0 {
-		return ctx, func() {}
+		return ctx, done
 	}
-	return t.requester.monitor.withSilence(ctx, t.options.IdleTimeout)
+
+	ctx, cancel := t.requester.monitor.withSilence(ctx, t.options.IdleTimeout)
+	return ctx, func() {
+		cancel()
+		done()
+	}
 }
