@@ -44,7 +44,7 @@ func verify(k *conn, c cursor, epoch int32) error {
 		return err
 	}
 	if last.LeaderEpoch != c.lastEpoch || last.EndOffset < c.offset {
-		return ErrLogChanged
+		return lacksRecords(k, c, epoch)
 	}
 	jump := epoch - max(c.epoch, c.lastEpoch)
 	if epoch < 0 || max(jump, -jump) < minRecoveryJump {
@@ -56,6 +56,17 @@ func verify(k *conn, c cursor, epoch int32) error {
 		return errCannotPlace
 	}
 	return err
+}
+
+// lacksRecords returns the error for a member whose log does not reach the cursor. In an earlier epoch, that may be a leader which
+// has not noticed its successor yet. So it must prove that it leads before the log counts as changed.
+func lacksRecords(k *conn, c cursor, epoch int32) error {
+	if epoch < c.lastEpoch {
+		if _, err := confirmedEnd(k); err != nil {
+			return err
+		}
+	}
+	return ErrLogChanged
 }
 
 var errCannotPlace = fmt.Errorf("%w, or cannot tell because it has compacted that part of its log", ErrLogChanged)

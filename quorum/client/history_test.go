@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -248,6 +251,41 @@ func TestElectionsAndCompactionAreNoOtherHistoryForALogReader(t *testing.T) {
 				q.Members[0].Start()
 			}
 			outliveSegments(t, q)
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A leader that is cut off lacks the records of its successor, just as a recovered quorum would.
+func TestADeposedLeaderIsNoOtherHistoryForALogReader(t *testing.T) {
+	o := memquorum.Options{Voters: 3, Properties: []string{"controller.quorum.fetch.timeout.ms=20000"}}
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+		deposed := q.Leader()
+		others := slices.DeleteFunc(slices.Clone(q.Members), func(m *memquorum.Member) bool { return m == deposed })
+		writer := openTable(t, q, q.Net.DialFrom(q.Net.AddHost("writer")), "")
+		isolate(q, deposed)
+		write(t, writer, "n=1")
+
+		var later sync.WaitGroup
+		defer later.Wait()
+		err := pausedRead(t, q, func() {
+			q.Net.Heal(memnet.Loopback, deposed.IP)
+			q.Net.Heal(deposed.IP, memnet.Loopback)
+			if role := deposed.Status().Role; role != raft.Leader.String() {
+				t.Fatalf("the deposed leader already has the role %s", role)
+			}
+			for _, m := range others {
+				q.Net.Cut(memnet.Loopback, m.IP, true)
+			}
+			later.Go(func() {
+				time.Sleep(5 * time.Second)
+				for _, m := range others {
+					q.Net.Heal(memnet.Loopback, m.IP)
+				}
+				write(t, writer, "after=1")
+			})
 		})
 		if err != nil {
 			t.Error(err)

@@ -188,19 +188,24 @@ type logOffset struct {
 // end returns the offset after the last committed record. The leader proves that it still leads before it responds.
 func (q *requester) end(ctx context.Context) (logOffset, error) {
 	var end logOffset
-	err := q.onLeader(ctx, func(k *conn, _ topology) error {
-		resp := kmsg.NewPtrListOffsetsResponse()
-		if err := k.request(latestOffsetRequest(k.topic), 4, resp); err != nil {
-			return err
-		}
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errNoPartition
-		}
-		got := resp.Topics[0].Partitions[0]
-		end = logOffset{k.cluster, got.LeaderEpoch, got.Offset}
-		return checkFor(readingRoles, got.ErrorCode, nil)
+	err := q.onLeader(ctx, func(k *conn, _ topology) (err error) {
+		end, err = confirmedEnd(k)
+		return err
 	})
 	return end, err
+}
+
+// confirmedEnd is one attempt of requester.end.
+func confirmedEnd(k *conn) (logOffset, error) {
+	resp := kmsg.NewPtrListOffsetsResponse()
+	if err := k.request(latestOffsetRequest(k.topic), 4, resp); err != nil {
+		return logOffset{}, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return logOffset{}, errNoPartition
+	}
+	got := resp.Topics[0].Partitions[0]
+	return logOffset{cluster: k.cluster, epoch: got.LeaderEpoch, offset: got.Offset}, checkFor(readingRoles, got.ErrorCode, nil)
 }
 
 func latestOffsetRequest(topic string) *kmsg.ListOffsetsRequest {
