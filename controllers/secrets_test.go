@@ -77,3 +77,33 @@ func TestOversizedSecretsAreNotKeptInMemory(t *testing.T) {
 		t.Errorf("with large annotations: got %v, want InvalidSecret and the limit", err)
 	}
 }
+
+// Otherwise a Secret that appears in the last of its five minutes would stall the quorum.
+func TestOnlySecretsThatExistAreCached(t *testing.T) {
+	exists := false
+	reads := 0
+	r := &MetadataQuorumReconciler{APIReader: secretReader{fill: func(secret *corev1.Secret) bool {
+		if secret.Name != "company" {
+			return false
+		}
+		reads++
+		secret.Data = map[string][]byte{corev1.TLSCertKey: []byte("certificate")}
+		return exists
+	}}}
+
+	for _, exists = range []bool{false, true, true} {
+		s := appending(passTime, 0)
+		s.cached = true
+		s.mq.Spec.Security = &v1alpha1.SecuritySpec{ServerCertificateSecretName: new("company")}
+		s.security = &security{facts: accessFacts(s)}
+		if err := r.readSecrets(t.Context(), s); err != nil {
+			t.Fatal(err)
+		}
+		if found := s.security.facts.ServerSecret != nil; found != exists {
+			t.Errorf("the Secret is found: %t, want %t", found, exists)
+		}
+	}
+	if reads != 2 {
+		t.Errorf("the Secret was read %d times, want 2", reads)
+	}
+}
