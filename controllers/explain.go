@@ -77,6 +77,13 @@ func (r *MetadataQuorumReconciler) observeFromOutside(ctx context.Context, mq *v
 	if err != nil {
 		return nil, fmt.Errorf("observe: %w", err)
 	}
+
+	// The limit on a view's age protects the operator's actions. This caller takes none, and exceeds the limit
+	// whenever it waits for a silent member, or is far from the API server.
+	if view := s.obs.View; view != nil {
+		view.At = s.obs.Now
+	}
+
 	// The backup's Pod also depends on the operator's image and flags, which the caller does not know.
 	if backup := &s.obs.Backup; backup.Pod != nil && !resources.BackupSpecDiffers(s.backup.live, s.backup.wanted) {
 		backup.Hash = backup.Pod.Hash
