@@ -27,15 +27,13 @@ const quietPeriod = 30 * time.Second
 // report writes the status if it has changed, and records events for the changes. It returns the delay
 // after which a postponed write is due, or 0.
 func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step plan.Step, actErr error) (time.Duration, error) {
-	if s.mq.DeletionTimestamp != nil {
-		return 0, nil // the object may already be gone
-	}
 	next := statusOf(s, step, actErr)
 	observeMetrics(s.mq, &next)
 	observeLifetime(s.mq, s.security)
+	announces := s.mq.DeletionTimestamp == nil // members that stop with the resource are no news
 	r.announceCorruption(s)
 	stillDown := meta.IsStatusConditionFalse(next.Conditions, v1alpha1.ConditionQuorumAvailable)
-	if stillDown && r.quorums.get(s.mq).electing { // an election becomes an outage without a change of the status
+	if announces && stillDown && r.quorums.get(s.mq).electing { // an election becomes an outage without a change of the status
 		r.announceAvailability(s, &s.mq.Status, &next)
 	}
 	written := r.writtenStatus(s.mq, s.obs.Now)
@@ -56,7 +54,9 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 		return 0, fmt.Errorf("write status: %w", err)
 	}
 	r.notePruning(mq, next, s.obs.Now)
-	r.announce(s, &s.mq.Status, &next)
+	if announces {
+		r.announce(s, &s.mq.Status, &next)
+	}
 	return 0, nil
 }
 

@@ -2,6 +2,7 @@ package envtest_test
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -40,20 +42,21 @@ func objectsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum) []client.Object
 	return all
 }
 
-// deleteOrphaning is kubectl delete --cascade=orphan, and what the garbage
-// collector then does.
-func deleteOrphaning(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
+// storeAsEarlierRelease stores another revision whose keys are not sorted, as operators before 0.12.0 did.
+func storeAsEarlierRelease(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appsv1.ControllerRevision {
 	GinkgoHelper()
-	Expect(c.Delete(ctx, mq.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationOrphan))).To(Succeed())
-	for _, obj := range objectsOf(ctx, mq) {
-		before := obj.DeepCopyObject().(client.Object)
-		obj.SetOwnerReferences(nil)
-		Expect(c.Patch(ctx, obj, client.MergeFrom(before))).To(Succeed())
-	}
-	live := refreshed(ctx, mq)
-	before := live.DeepCopy()
-	live.Finalizers = nil
-	Expect(c.Patch(ctx, live, client.MergeFrom(before))).To(Succeed())
+	current := &appsv1.ControllerRevision{}
+	Expect(c.Get(ctx, client.ObjectKey{Namespace: mq.Namespace, Name: refreshed(ctx, mq).Status.Revision}, current)).To(Succeed())
+	stored, err := resources.ReadRevision(current)
+	Expect(err).NotTo(HaveOccurred())
+
+	earlier := &appsv1.ControllerRevision{ObjectMeta: metav1.ObjectMeta{
+		Namespace: mq.Namespace, Name: mq.Name + "-earlier", Labels: current.Labels, OwnerReferences: current.OwnerReferences,
+	}}
+	earlier.Data.Raw, err = json.Marshal(stored)
+	Expect(err).NotTo(HaveOccurred())
+	Expect(c.Create(ctx, earlier)).To(Succeed())
+	return earlier
 }
 
 // exposedToArgoCD returns the PVCs that Argo CD could delete, by automated pruning or with an
@@ -99,11 +102,24 @@ var _ = Describe("Tools that delete and restore", func() {
 
 	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", long, func(ctx SpecContext) {
 		b := newQuorum().observers(1)
+		b.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"metadata":{"annotations":{"escaped":"<a> & ü"}}}`)}
 		op, mq := b.start(ctx)
 		before := expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		uids := uidsOf(ctx, mq)
-		deleteOrphaning(ctx, mq)
+		earlier := storeAsEarlierRelease(ctx, mq)
+
+		By("reporting a deletion that the revision of an earlier release blocks")
+		Expect(c.Delete(ctx, mq.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationOrphan))).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, mq.Namespace)).To(MatchError(ContainSubstring("field is immutable")))
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReady)).To(
+				And(HaveField("Status", metav1.ConditionFalse), HaveField("Reason", v1alpha1.ReasonDeleting)))
+		})
+
+		By("finishing it with the manual's patch, which the current revision does not need")
+		Expect(c.Patch(ctx, earlier, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"ownerReferences":null}}`)))).To(Succeed())
+		Eventually(func() error { return runner.CollectGarbage(ctx, mq.Namespace) }).WithContext(ctx).Should(Succeed())
 
 		again := b.create(ctx)
 		after := expectCurrent(ctx, again)

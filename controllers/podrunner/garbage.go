@@ -3,6 +3,7 @@ package podrunner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -155,9 +156,9 @@ func (r *Runner) finishDeletion(ctx context.Context, mq *object, dependents []*o
 		return nil
 	}
 	for _, obj := range dependents {
-		before := obj.DeepCopy()
-		obj.OwnerReferences = slices.DeleteFunc(obj.OwnerReferences, func(ref metav1.OwnerReference) bool { return ref.UID == mq.UID })
-		if err := r.client.Patch(ctx, obj, client.MergeFrom(before)); client.IgnoreNotFound(err) != nil {
+		// This is the real collector's patch. Unlike a merge patch, it makes the API server encode the whole object again.
+		patch := fmt.Appendf(nil, `{"metadata":{"ownerReferences":[{"$patch":"delete","uid":%q}],"uid":%q}}`, mq.UID, obj.UID)
+		if err := r.client.Patch(ctx, obj, client.RawPatch(types.StrategicMergePatchType, patch)); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}

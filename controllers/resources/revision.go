@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/jsoncheck"
@@ -145,7 +146,7 @@ func Revision(mq *v1alpha1.MetadataQuorum, s *Stored, number int64) *appsv1.Cont
 	r := &appsv1.ControllerRevision{
 		TypeMeta:   typeMeta("apps/v1", "ControllerRevision"),
 		ObjectMeta: meta(mq, RevisionName(mq, s.Image), Labels(mq)),
-		Data:       runtime.RawExtension{Raw: []byte(encode(s))},
+		Data:       runtime.RawExtension{Raw: sortedJSON(s)},
 		Revision:   number,
 	}
 	if voters := VotersRevisionName(mq, s.Image); voters != r.Name {
@@ -155,6 +156,16 @@ func Revision(mq *v1alpha1.MetadataQuorum, s *Stored, number int64) *appsv1.Cont
 		metav1.SetMetaDataAnnotation(&r.ObjectMeta, v1alpha1.AnnotationAdvertisedAddress, string(v1alpha1.AdvertiseService))
 	}
 	return r
+}
+
+// sortedJSON encodes s with sorted keys, as the API server does when it applies a strategic merge patch. It then
+// compares a revision's immutable data byte by byte, and would reject the garbage collector's patch for --cascade=orphan.
+func sortedJSON(s *Stored) []byte {
+	var fields map[string]any
+	if err := utiljson.Unmarshal([]byte(encode(s)), &fields); err != nil { // unlike encoding/json, it keeps integers exact
+		panic(fmt.Sprintf("decode the revision of image %s: %v", s.Image, err))
+	}
+	return []byte(encode(fields))
 }
 
 // revisionTokensMax limits the memory for a revision that the operator did not write. It is far above the limit of two
