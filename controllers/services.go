@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -34,7 +35,10 @@ func (r *MetadataQuorumReconciler) observeMemberServices(ctx context.Context, s 
 		from = s.from
 	}
 	var services corev1.ServiceList
-	if err := from.List(ctx, &services, s.labelled()...); err != nil {
+	err := from.List(ctx, &services, s.labelled()...)
+	if unused := !found.Wanted && len(found.Advertising) == 0; unused && apierrors.IsForbidden(err) {
+		return nil // the plugin's user needs this permission only for a quorum with such Services
+	} else if err != nil {
 		return fmt.Errorf("list Services: %w", err)
 	}
 
@@ -64,12 +68,12 @@ func (r *MetadataQuorumReconciler) applyMemberService(ctx context.Context, s *sc
 		return err
 	}
 
-	need := fmt.Sprintf("spec.advertisedAddress: Service needs one Service for each of the %d members", len(plan.Members(s.obs)))
+	_, cause, _ := strings.Cut(refused.Message, ": ")
+	refused.Message = fmt.Sprintf("%s. With spec.advertisedAddress: Service, each of the %d members needs a Service: add them to the ResourceQuota",
+		cause, len(plan.Members(s.obs)))
 	if s.obs.Services.Wanted && plan.AddressChanges(s.obs) {
 		refused.Reason, refused.Stalled = v1alpha1.ReasonAddressChangeBlocked, true
-		refused.Message += ". " + need + ", and no member restarts without them: add them to the ResourceQuota, or remove the field"
-	} else {
-		refused.Message += ". " + need + ": add them to the ResourceQuota"
+		refused.Message += ", or remove the field. No member restarts until then"
 	}
 	return refused
 }

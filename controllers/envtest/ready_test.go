@@ -52,6 +52,8 @@ var fieldChanges = map[string]struct {
 	"paused":        {immediate, `paused: true`},
 	"hibernated":    {applied, `hibernated: true`},
 
+	"advertisedAddress": {applied, `advertisedAddress: Service`},
+
 	"voters.replicas":       {applied, `voters: {replicas: 3}`},
 	"observers.replicas":    {applied, `observers: {replicas: 2}`},
 	"observers.config":      {applied, `observers: {config: {max.connections: "500"}}`},

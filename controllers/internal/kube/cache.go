@@ -71,7 +71,7 @@ func Slim(obj client.Object) {
 	case *corev1.ConfigMap:
 		slimConfigMap(o)
 	case *appsv1.ControllerRevision:
-		slimMetadata(&o.ObjectMeta, v1alpha1.AnnotationVotersRevision)
+		slimMetadata(&o.ObjectMeta, v1alpha1.AnnotationVotersRevision, v1alpha1.AnnotationAdvertisedAddress)
 		if len(o.Data.Raw) > cachedBytesMax-revisionMetadataBytes {
 			o.Data.Raw = nil // see LoadRevision
 		}
