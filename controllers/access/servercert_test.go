@@ -157,6 +157,36 @@ func TestACertificateInUseWithOnlyGenericHostsStaysAndIsRenewed(t *testing.T) {
 	w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
 }
 
+func TestAChangeOfTheAddressNeedsTheNewNamesOnlyIfTheOldOnesAreCovered(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		hosts, next     string
+		missing         bool
+		blocks, forGood bool
+	}{
+		"both names":              {hosts: "q-0.q-peers.shop.svc *.shop.svc", next: "q-0.shop.svc"},
+		"only the old name":       {hosts: "*.q-peers.shop.svc", next: "q-0.shop.svc", blocks: true, forGood: true},
+		"another Secret is due":   {hosts: "*.q-peers.shop.svc", next: "q-0.shop.svc", missing: true, blocks: true},
+		"only external names":     {hosts: "q.example.com", next: "q-0.shop.svc"},
+		"the address is the same": {hosts: "*.q-peers.shop.svc"},
+	} {
+		f := Facts{Now: now, ServerSecret: tlsSecret(c.hosts, now), Members: []Member{{Internal: "q-0.q-peers.shop.svc", NextInternal: c.next}}}
+		f.Members[0].Hosts = []string{f.Members[0].Internal, "q.example.com"}
+		f.Spec.ServerCertificateSecretName = new("company")
+		r := &Record{}
+		r.updateServerCertificate(f)
+		if c.missing {
+			f.ServerSecret = nil
+			r.updateMissing(f)
+		}
+
+		got := r.addressProblem(f)
+		if blocks := got.Message != ""; blocks != c.blocks || (blocks && !got.Temporary) != c.forGood {
+			t.Errorf("%s: got %+v, want it to block: %t, and for good: %t", name, got, c.blocks, c.forGood)
+		}
+	}
+}
+
 // runWithoutStall calls check after each tick.
 func (w *world) runWithoutStall(d time.Duration, check func()) {
 	w.Helper()

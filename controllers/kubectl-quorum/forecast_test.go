@@ -155,6 +155,7 @@ func TestExplainFileAndRestart(t *testing.T) {
 			{spec: one + ", services: {labels: {team: a}}"},
 			{spec: "voters: {replicas: 1}, observers: {replicas: 1, config: {max.connections: 500}}", restarts: 1},
 			{spec: one, restarts: 1}, // the field is removed
+			{spec: one + ", advertisedAddress: Service", restarts: 2},
 			{spec: one + ", security: {mode: Mixed}", restarts: 2},
 			{spec: one + ", security: {mode: Mixed}, podTemplate: {metadata: {labels: {team: a}}}", restarts: 2},
 		} {

@@ -134,7 +134,8 @@ func TestPlugin(t *testing.T) {
 	orders.Spec.Rollout = &v1alpha1.RolloutSpec{MinReadySeconds: new(int32(0))}
 	orders.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"metadata": {"annotations": {"note": "` + secret + `"}},
 		"spec": {"containers": [{"name": "quorum", "env": [{"name": "TOKEN", "value": "` + secret + `"}]}]}}`)}
-	orders.Spec.Topic = new("flags") // the commands must find it in the spec
+	orders.Spec.Topic = new("flags")                               // the commands must find it in the spec
+	orders.Spec.AdvertisedAddress = new(v1alpha1.AdvertiseService) // and the Pods behind these addresses
 	orders.Spec.Observers.PodTemplate = orders.Spec.PodTemplate.DeepCopy()
 	if err := running.Client.Create(t.Context(), orders); err != nil {
 		t.Fatal(err)

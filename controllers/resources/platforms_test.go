@@ -29,6 +29,31 @@ func TestTheServicesSelectAllMembersWithDifferentSelectors(t *testing.T) {
 	}
 }
 
+func TestAMembersServiceSelectsOnlyItsPodEvenIfUnready(t *testing.T) {
+	mq := orders("{advertisedAddress: Service, external: {type: NodePort}, services: {labels: {team: a}}}")
+	service := MemberService(mq, 1000)
+	if service.Name != "orders-1000" || !service.Spec.PublishNotReadyAddresses || service.Labels["team"] != "a" {
+		t.Errorf("got %+v", service)
+	}
+
+	selector := labels.Set(service.Spec.Selector).AsSelector()
+	if !selector.Matches(labels.Set(memberLabels(mq, 1000))) || selector.Matches(labels.Set(memberLabels(mq, 1001))) ||
+		selector.Matches(labels.Set(formatLabels(mq, 1000))) {
+		t.Errorf("%v must select only the Pod of its member", selector)
+	}
+	if external := (ExternalEndpoint{Quorum: mq, NodeID: 1000}).Service(); maps.Equal(external.Spec.Selector, service.Spec.Selector) {
+		t.Errorf("two Services have the selector %v", selector)
+	}
+}
+
+// Members of earlier releases need no support for it then.
+func TestAdvertisingServicesChangesOneSettingAndNoPodTemplate(t *testing.T) {
+	pods, services := render(t, orders("{}")), render(t, orders("{advertisedAddress: Service}"))
+	if got, want := Changes(pods, services), "the configuration of advertised.listeners"; got != want {
+		t.Errorf("it changes %q, want %q", got, want)
+	}
+}
+
 func TestPodLevelResourcesReplaceTheDefaultsThatWouldOverrideThem(t *testing.T) {
 	for resources, want := range map[string]string{
 		"{limits: {memory: 2Gi}}":   "100m 256Mi 0",

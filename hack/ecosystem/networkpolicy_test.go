@@ -65,6 +65,15 @@ func TestNetworkPolicy(t *testing.T) {
 	r.setRoutes(route(t, "green"))
 	r.awaitRoute("green")
 
+	// The rest runs through the members' Services. It comes last, because this cluster masquerades their clients.
+	const throughServices = "  advertisedAddress: Service\n"
+	r.platform.patch("spec:\n" + throughServices)
+	r.platform.awaitCondition("the members advertise their Services", orders, "Ready")
+	for _, color := range []string{"blue", "green"} {
+		r.setRoutes(route(t, color))
+		r.awaitRoute(color)
+	}
+
 	endpoint := run(t, "hack/localkube/s3")
 	r.platform.kubectl("create", "secret", "generic", "s3", "--from-literal=AWS_ACCESS_KEY_ID=localkube", "--from-literal=AWS_SECRET_ACCESS_KEY=only-for-tests")
 	backup := replace(t, manual(t, "backup.md", "ifEmpty: StartEmpty"), "secretName: s3", "secretName: s3\n    endpoint: "+endpoint)
@@ -78,7 +87,7 @@ func TestNetworkPolicy(t *testing.T) {
 	r.platform.kubectl("delete", "mq", "orders")
 	r.platform.kubectl("wait", "pod", "-l", "kraft-operator.io/quorum=orders", "--for=delete", "--timeout=5m")
 	r.platform.kubectl("delete", "pvc,secret", "-l", "kraft-operator.io/quorum=orders")
-	r.platform.apply(read(t, recipeDir+"/quorum/metadataquorum.yaml") + strings.TrimPrefix(backup, "spec:\n"))
+	r.platform.apply(read(t, recipeDir+"/quorum/metadataquorum.yaml") + throughServices + strings.TrimPrefix(backup, "spec:\n"))
 	r.platform.awaitCondition("the quorum is restored", orders, "Ready")
 	r.platform.awaitCondition("the restored quorum is backed up", orders, "BackedUp")
 	r.copySecret()
