@@ -96,7 +96,7 @@ type conn struct {
 	epoch     int32         // an epoch that is known to be in this member's log, or -1; saves a verification
 	timeout   time.Duration // for each request; 0: none
 	roundTrip time.Duration // how long the last Metadata request took
-	broken    bool          // a request ended without its response, so the connection cannot be used again
+	broken    bool          // it cannot be used again: a request ended without its response, or it leads to the wrong member
 
 	monitored *monitoredConn // the same connection, if it belongs to a session; otherwise nil
 }
@@ -250,6 +250,7 @@ func (k *conn) receive(req kmsg.Request, wait time.Duration, resp kmsg.Response)
 	}
 	if k.monitored != nil {
 		k.monitored.recordResult(resp)
+		k.broken = k.monitored.seemsMisrouted(resp)
 	}
 	return nil
 }

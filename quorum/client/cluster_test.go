@@ -3,12 +3,15 @@ package client_test
 import (
 	"context"
 	"net"
+	"net/netip"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
@@ -190,4 +193,41 @@ func tableOfReplacedQuorum(t *testing.T, q *memquorum.Quorum, changes ...string)
 	q.Members[0].Kill()
 	q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
 	return table
+}
+
+// Two Pods can swap their IP addresses while a DNS cache has the old ones.
+func TestCallsResumeAfterTheLeadersNameHasLedToAFollower(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		leader := q.Leader()
+		table, log, other := openTable(t, q, q.Net.Dial, ""), openLog(t, q, ""), openLog(t, q, "")
+		write(t, table, "k=0")
+		if _, err := log.Append(t.Context(), []byte("k"), nil); err != nil {
+			t.Fatal(err)
+		}
+
+		q.Net.Redirect(leader.Address(config.Client), netip.AddrPortFrom(q.Members[(leader.ID+1)%3].IP, 9092))
+		q.Net.Cut(leader.IP, memnet.Loopback, true)
+		q.Net.Cut(memnet.Loopback, leader.IP, true)
+		q.Net.Heal(leader.IP, memnet.Loopback)
+		q.Net.Heal(memnet.Loopback, leader.IP)
+		time.AfterFunc(3*time.Second, func() { q.Net.Redirect(leader.Address(config.Client), netip.AddrPort{}) })
+
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		calls.Go(func() {
+			if _, err := log.Append(ctx, []byte("k"), nil); err != nil {
+				t.Errorf("Append: %v", err)
+			}
+		})
+		calls.Go(func() {
+			if _, err := other.End(ctx); err != nil {
+				t.Errorf("End: %v", err)
+			}
+		})
+		if _, err := table.Put(ctx, "k", nil); err != nil {
+			t.Errorf("Put: %v", err)
+		}
+	})
 }

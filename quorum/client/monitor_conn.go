@@ -21,6 +21,8 @@ type monitoredConn struct {
 	writing deadline
 	stall   stallWatch
 
+	rejections rejectionStreak
+
 	monitor atomic.Pointer[monitor] // that of the Log or Table which uses the connection; nil while the session does
 	ahead   chan byteRead           // the result of readAhead, or nil. Only the connection's current owner uses the field.
 

@@ -137,4 +137,7 @@ func (c *kgoConn) decode(h wire.Header, body []byte) {
 		_ = c.session.learn(c.address, metadata) // the handshake has checked the cluster ID
 	}
 	c.recordResult(resp)
+	if c.seemsMisrouted(resp) {
+		_ = c.Close() // franz-go still gets this response, and then connects again
+	}
 }

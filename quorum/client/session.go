@@ -25,6 +25,7 @@ import (
 //	opening.go   new connections, and their budget
 //	lookup.go    the search for the leader
 //	failover.go  requests that get no response
+//	misrouted.go connections for the leader that lead to another member
 //	relay.go     the member that asks the leader for the end of the log
 //	spares.go    a writer's connections to the other voters
 //	standby.go   the connection to the member where the Tables would read next
