@@ -234,7 +234,7 @@ func (s *session) watchIdle(m *member, k *conn) {
 		defer s.mu.Unlock()
 		if slices.ContainsFunc(m.idle, func(idle *idleConn) bool { return idle.conn == k }) {
 			m.drop(k, nil)
-			s.standbyClosed(k, err == nil) // a member sends nothing unasked but wire.EvictionNotice
+			s.standbyClosed(k, err == nil)
 		}
 	})
 }

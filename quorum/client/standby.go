@@ -110,16 +110,19 @@ func (b *standby) noteChange() {
 	}
 }
 
-// standbyClosed is called when a member has closed an idle connection. The caller holds mu.
-func (s *session) standbyClosed(k *conn, evicted bool) {
+// standbyClosed is called when a member has closed an idle connection, or has sent data on it. On the standby, that data is
+// wire.EvictionNotice. On another connection it may be the response to conn.hurry. The caller holds mu.
+func (s *session) standbyClosed(k *conn, gotData bool) {
 	b := &s.standby
-	if evicted {
+	if b.idle == nil || b.idle.conn != k {
+		return
+	}
+
+	if gotData {
 		b.pausedUntil = time.Now().Add(jitter(standbyPause))
 	}
-	if b.idle != nil && b.idle.conn == k {
-		b.idle = nil
-		b.noteChange()
-	}
+	b.idle = nil
+	b.noteChange()
 }
 
 // hasStandby also counts a connection that a lookup has borrowed and returned. The caller holds mu.

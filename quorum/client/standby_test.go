@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
@@ -608,5 +610,27 @@ func TestTablesSpreadToNewAndRestartedObserversWithoutTheLeader(t *testing.T) {
 				t.Errorf("%d of %d tables read at the first observer, and they were up to %v behind", atFirst, len(fleet), longest)
 			}
 		}
+	})
+}
+
+// A Table that hurries its Fetch sends a second request, whose response may arrive when the connection is idle.
+func TestALateResponseOnASpareConnectionIsNoEviction(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		s, leader := startSidecar(t, q, ""), q.Leader()
+		write(t, s.Table, "k=0")
+		for range 2 { // the first of these opens the spares, and the second watches them
+			time.Sleep(1100 * time.Millisecond)
+			write(t, s.Table, "k=1")
+		}
+
+		s.mu.Lock()
+		spare := s.open[slices.IndexFunc(s.open, func(c *sidecarConn) bool { return c.member != leader })]
+		s.mu.Unlock()
+		if _, err := spare.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), -1)); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(2 * time.Minute) // until the spares have expired
+		s.standby(t)
 	})
 }
