@@ -15,7 +15,10 @@ import (
 )
 
 // audited is one client of the scenario "audit", which audit_clients_test.go describes.
-type audited struct{ role, id, group, rack string }
+type audited struct {
+	role, id, group, rack string
+	interval              time.Duration
+}
 
 func serveAudit(library string) {
 	run := map[string]func(audited, context.Context) error{
@@ -25,7 +28,7 @@ func serveAudit(library string) {
 
 	for commands := bufio.NewScanner(os.Stdin); commands.Scan(); {
 		fields := strings.Split(commands.Text(), ",")
-		a := audited{role: fields[0], id: fields[1], group: fields[2], rack: fields[3]}
+		a := audited{role: fields[0], id: fields[1], group: fields[2], rack: fields[3], interval: must(time.ParseDuration(fields[4] + "s"))}
 		if a.role == "close" {
 			closers[a.id]()
 			continue
@@ -45,7 +48,7 @@ func serveAudit(library string) {
 
 func (a audited) write(send func(key []byte) error) error {
 	for {
-		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+		time.Sleep(time.Until(time.Now().Truncate(a.interval).Add(a.interval)))
 		waitWhileExists("CLIENT_IDLE")
 
 		key := fmt.Sprint(a.id, "/", time.Now().UnixMilli())

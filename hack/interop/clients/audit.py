@@ -28,10 +28,11 @@ class Client:
     id: str
     group: str
     rack: str
+    interval: int
 
     def write(self, send: Callable[[bytes], object]) -> NoReturn:
         while True:
-            time.sleep(1 - time.time() % 1)
+            time.sleep(self.interval - time.time() % self.interval)
             if exists("CLIENT_IDLE"):
                 continue
             key = f"{self.id}/{time.time_ns()}"
@@ -153,7 +154,8 @@ if library == "kafka-python" and module.__version__.startswith("3."):
     lock_kafka_python_caches()
 
 for command in sys.stdin:
-    client = Client(*command.strip().split(","))
+    role, name, group, rack, seconds = command.strip().split(",")
+    client = Client(role, name, group, rack, int(seconds))
     if client.role == "close":
         closed.add(client.id)
     else:
