@@ -51,7 +51,7 @@ func (s *suite) rollUnderFleet(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	f, stop, err := s.startFleet(ctx)
+	f, stop, err := s.startFleet(ctx, fleetSize)
 	if err != nil {
 		return "", err
 	}
@@ -88,12 +88,12 @@ func (s *suite) rollUnderFleet(ctx context.Context) (string, error) {
 
 // fleet is tables that each have their own Client and log in with a password, as sidecars do.
 type fleet struct {
-	tables [fleetSize]atomic.Pointer[quorumclient.Table]
+	tables []atomic.Pointer[quorumclient.Table]
 	dials  atomic.Int64
 }
 
 // startFleet opens all tables at once, in the background. The function stop closes them.
-func (s *suite) startFleet(ctx context.Context) (f *fleet, stop func(), err error) {
+func (s *suite) startFleet(ctx context.Context, size int) (f *fleet, stop func(), err error) {
 	dial, err := s.DialerWith(ctx, net.Dialer{}) // our client has its own timeouts
 	if err != nil {
 		return nil, nil, err
@@ -109,7 +109,7 @@ func (s *suite) startFleet(ctx context.Context) (f *fleet, stop func(), err erro
 	security.TLS.RootCAs.AppendCertsFromPEM(secret.Data["ca.crt"])
 	bootstrap := []string{fmt.Sprintf("%s-bootstrap.%s.svc:9092", s.Name, s.Namespace)}
 
-	f = new(fleet)
+	f = &fleet{tables: make([]atomic.Pointer[quorumclient.Table], size)}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	for i := range f.tables {
@@ -140,7 +140,7 @@ func (s *suite) awaitFleet(ctx context.Context, f *fleet, name string) error {
 			}
 			written = true
 		}
-		behind := fleetSize
+		behind := len(f.tables)
 		for i := range f.tables {
 			if table := f.tables[i].Load(); table != nil {
 				if _, found := table.Get(fleetPrefix + name); found {
@@ -149,7 +149,7 @@ func (s *suite) awaitFleet(ctx context.Context, f *fleet, name string) error {
 			}
 		}
 		if behind > 0 {
-			return fmt.Sprintf("%d of %d readers to be current", behind, fleetSize), nil
+			return fmt.Sprintf("%d of %d readers to be current", behind, len(f.tables)), nil
 		}
 		return "", nil
 	})

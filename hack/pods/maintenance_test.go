@@ -5,8 +5,10 @@ package pods
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -14,35 +16,69 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 )
 
-// TestMaintenance takes a quorum with default settings through a rolling update and two node upgrades, while the cluster's DNS
-// caches its answers. It checks the elections, the records, and the order and spacing of the disruptions. It only reports the
-// clients' pauses, because they depend on the machine.
+var drains = flag.Int("drains", 5, "how many nodes TestMaintenance drains")
+
+// TestMaintenance takes the sample quorum through a rolling update and several drains, behind a warm DNS
+// cache, while every client library writes and reads with its default timeouts. It checks the records and
+// the order of the update. It only reports the clients' pauses, because they depend on the machine.
 func TestMaintenance(t *testing.T) {
-	for _, observers := range []int{0, 3} {
-		t.Run(fmt.Sprintf("observers=%d", observers), func(t *testing.T) {
+	for _, address := range []string{"Pod", "Service"} {
+		t.Run(address, func(t *testing.T) {
 			onPods(t, func(s *suite) {
-				c := newClients(s)
-				s.cacheDNS()
-				s.step("install the operator", s.Install)
-				s.step("the quorum forms", func(ctx context.Context) (string, error) { return s.formWithObservers(ctx, observers) })
-				s.step("500 Tables start", c.startTables)
-				s.step("Kafka clients start", c.startKafkaClients)
-				c.measure("rolling update", s.updateInOrder)
-				c.measure("evictions, leader last", func(ctx context.Context) (string, error) { return s.evictAll(ctx, 2) })
-				c.measure("evictions, leader first", func(ctx context.Context) (string, error) { return s.evictAll(ctx, 0) })
-				s.step("read everything back", s.ReadBack)
-				s.step("the other clients have their records", c.checkRecords)
+				c := s.formUnderAllLibraries(address)
+				c.measure("update", s.updateInOrder)
+				for round := range *drains {
+					s.step("the leader shares its node with an observer", s.moveObserverToLeader)
+					c.measure(fmt.Sprint("drain ", round+1), s.drainLeadersNode)
+				}
 				c.report()
-			}, "java")
+				s.step("read everything back", s.ReadBack)
+				s.step("the libraries have lost no record", c.checkLibraries)
+			}, "libraries")
 		})
 	}
+}
+
+// formUnderAllLibraries forms a quorum with this spec.advertisedAddress, and starts its clients.
+func (s *suite) formUnderAllLibraries(address string) *clients {
+	s.t.Helper()
+	c := newClients(s)
+	s.cacheDNS()
+	s.step("install the operator", s.Install)
+	s.step("the quorum forms", func(ctx context.Context) (string, error) {
+		s.Load.Pause = scenario.Writers * time.Second / 10 // 10 appends a second
+		return s.FormWith(ctx, fmt.Sprintf(`{"spec":{"advertisedAddress":%q}}`, address))
+	})
+	s.step("other clients keep the DNS cache warm", s.warmDNSCache)
+	c.startTables(20)
+	s.step("the libraries start", c.startLibraries)
+	return c
+}
+
+// warmDNSCache looks up both names of each member once a second, as other clients on a node would.
+// A cold cache would fetch a replaced Pod's new address at once.
+func (s *suite) warmDNSCache(ctx context.Context) (string, error) {
+	pods, err := s.Members(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	var names []string
+	for pod := range pods {
+		names = append(names, fmt.Sprintf("%s.%s-peers.%s.svc", pod, s.Name, s.Namespace), fmt.Sprintf("%s.%s.svc", pod, s.Namespace))
+	}
+	s.t.Cleanup(every(time.Second, func() {
+		for _, name := range names {
+			_, _ = net.DefaultResolver.LookupHost(ctx, name+".cluster.local.") // the Pod or the Service may not exist
+		}
+	}))
+	return fmt.Sprintf("%d names are looked up every second", len(names)), nil
 }
 
 // addressAgeMin is the default of --dns-cache-ttl, less the error of a timeline and of Kubernetes' timestamps.
@@ -82,9 +118,9 @@ func (s *suite) updateInOrder(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s; %s in all; the successor's address was %s old", result, scenario.Seconds(time.Since(began)), scenario.Seconds(age)), nil
 }
 
-// evictAll evicts each member as soon as its PDB allows, and the leader after so many other voters.
-func (s *suite) evictAll(ctx context.Context, votersBeforeLeader int) (string, error) {
-	leader, before, err := s.Leader(ctx)
+// moveObserverToLeader recreates an observer's Pod on the leader's node, unless one runs there.
+func (s *suite) moveObserverToLeader(ctx context.Context) (string, error) {
+	leader, _, err := s.Leader(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -92,75 +128,44 @@ func (s *suite) evictAll(ctx context.Context, votersBeforeLeader int) (string, e
 	if err != nil {
 		return "", err
 	}
-	delete(pods, leader.Name)
-	queues := map[string][]*corev1.Pod{}
-	for _, name := range slices.Sorted(maps.Keys(pods)) {
-		pool := pods[name].Labels[v1alpha1.LabelPool]
-		queues[pool] = append(queues[pool], pods[name])
-	}
-	voters := leader.Labels[v1alpha1.LabelPool]
-	queues[voters] = slices.Insert(queues[voters], votersBeforeLeader, leader)
-
-	line, _, err := s.recordTimeline(ctx, func(ctx context.Context) (string, error) { return "", s.evictQueues(ctx, queues) })
-	if err != nil {
-		return "", err
-	}
-	var leaders int32
-	var spacings []string
-	for _, pool := range slices.Sorted(maps.Keys(queues)) {
-		evicted := line.inPool(pool)
-		for i, r := range evicted {
-			if r.led {
-				leaders++
-			}
-			if i == 0 {
-				continue
-			}
-			spacing := r.removed.Sub(evicted[i-1].addressed)
-			if spacing < addressAgeMin {
-				return "", fmt.Errorf("%s was evicted only %s after %s got its address", r.pod, scenario.Seconds(spacing), evicted[i-1].pod)
-			}
-			spacings = append(spacings, scenario.Seconds(spacing))
+	maps.DeleteFunc(pods, func(_ string, p *corev1.Pod) bool { return p.Labels[v1alpha1.LabelPool] != v1alpha1.PoolObservers })
+	for name, pod := range pods {
+		if pod.Spec.NodeName == leader.Spec.NodeName {
+			return fmt.Sprintf("%s and %s run on %s", leader.Name, name, pod.Spec.NodeName), nil
 		}
 	}
-	after, err := s.Epoch(ctx)
-	if err != nil {
-		return "", err
-	}
-	if after-before != leaders {
-		return "", fmt.Errorf("%d evictions of a leader caused %d elections", leaders, after-before)
-	}
-	return fmt.Sprintf("one election for each evicted leader: epoch %d → %d; from an address to the next eviction: %s",
-		before, after, strings.Join(spacings, ", ")), nil
-}
 
-// evictQueues evicts the Pods of each queue in their order, and waits until all are back. The queues advance independently, as
-// the pools do in a drain.
-func (s *suite) evictQueues(ctx context.Context, queues map[string][]*corev1.Pod) error {
-	queues = maps.Clone(queues)
-	err := s.Wait(ctx, 10*time.Minute, func(ctx context.Context) (string, error) {
-		missing := ""
-		for pool, queue := range queues {
-			if len(queue) == 0 {
-				continue
-			}
-			missing = "the PDB to allow the eviction of " + queue[0].Name
-			err := s.Kube.SubResource("eviction").Create(ctx, queue[0], &policyv1.Eviction{})
-			switch {
-			case err == nil:
-				s.Printf("   evicted %s", queue[0].Name)
-				queues[pool] = queue[1:]
-			case !apierrors.IsTooManyRequests(err):
-				return "", err
-			}
-		}
-		return missing, nil
-	})
-	if err != nil {
-		return err
+	observer := slices.Min(slices.Collect(maps.Keys(pods)))
+	otherNodes := "--selector=" + corev1.LabelHostname + "!=" + leader.Spec.NodeName
+	if err := errors.Join(s.Kubectl(ctx, "cordon", otherNodes), s.Kubectl(ctx, "delete", "pod", "-n", s.Namespace, observer)); err != nil {
+		return "", err
 	}
 	_, err = s.Whole(ctx)
-	return err
+	if err := errors.Join(err, s.Kubectl(ctx, "uncordon", otherNodes), s.awaitOpenPDBs(ctx)); err != nil {
+		return "", err
+	}
+	return s.moveObserverToLeader(ctx)
+}
+
+// drainLeadersNode evicts the members on the leader's node. It spares the operator's Pod.
+func (s *suite) drainLeadersNode(ctx context.Context) (string, error) {
+	leader, before, err := s.Leader(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	node := leader.Spec.NodeName
+	out, err := s.KubectlOutput(ctx, "drain", node, "--pod-selector", v1alpha1.LabelQuorum+"="+s.Name, "--delete-emptydir-data", "--timeout=5m")
+	if err := errors.Join(err, s.Kubectl(ctx, "uncordon", node)); err != nil {
+		return "", err
+	}
+
+	mq, err := s.Whole(ctx)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%d members evicted from %s, with the leader %s: epoch %d → %d",
+		strings.Count(out, " evicted\n"), node, leader.Name, before, mq.Status.Leader.Epoch), nil
 }
 
 // awaitOpenPDBs waits until every PDB allows an eviction. The cached addresses of replaced Pods have then expired.

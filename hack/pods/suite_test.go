@@ -30,6 +30,10 @@ var (
 // imageVariable holds the target image of rolling updates. It is set only in the process that runs in the cluster's network.
 const imageVariable = "KRAFT_TEST_IMAGE"
 
+// sampleWithPodNames is config/samples without spec.advertisedAddress. The tests use it unless they
+// say otherwise, because addresses that change with each Pod are the harder case for clients.
+const sampleWithPodNames = "hack/pods/testdata/podnames"
+
 func TestMain(m *testing.M) {
 	if os.Getenv(imageVariable) == "" { // the second process inherits the directory
 		if err := os.Chdir("../.."); err != nil {
@@ -69,7 +73,7 @@ func onPods(t *testing.T, steps func(*suite), needs ...string) {
 		t.Fatalf("%s is set outside the network of hack/localkube: unset it", imageVariable)
 	}
 	run, err := scenario.New(scenario.Options{
-		Kubeconfig: filepath.Join(state, "admin.kubeconfig"), Operator: "dist/demo", Sample: "config/samples", Namespace: "kraft-demo",
+		Kubeconfig: filepath.Join(state, "admin.kubeconfig"), Operator: "dist/demo", Sample: sampleWithPodNames, Namespace: "kraft-demo",
 		NewImage: image, Pause: 15 * time.Millisecond, DNS: "10.244.0.1", Out: os.Stdout,
 	})
 	if err != nil {

@@ -24,7 +24,7 @@ func TestObserverWaves(t *testing.T) {
 			s.Load.Pause = scenario.Writers * time.Second / 10
 			return s.FormWith(ctx, manyObservers)
 		})
-		s.step("500 Tables start", c.startTables)
+		c.startTables(fleetSize)
 		c.measure("maxUnavailable: 25%", func(ctx context.Context) (string, error) { return s.updateInWaves(ctx, `"25%"`, 5) })
 		c.measure("maxUnavailable: 1", func(ctx context.Context) (string, error) { return s.updateInWaves(ctx, "1", 1) })
 		s.step("read everything back", s.ReadBack)
