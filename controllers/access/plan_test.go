@@ -64,6 +64,19 @@ func TestUserSecretGainsTheBindingEntriesAndKeepsItsPassword(t *testing.T) {
 	}
 }
 
+// A new setting in client.properties must not touch the members' Secrets.
+func TestUserSecretGainsATimeout(t *testing.T) {
+	w := newWorld(t, v1alpha1.ModeTLS)
+	w.until(isSecured, time.Hour)
+	const line = "reconnect.backoff.ms=1000\n"
+	before := w.writes
+	w.user("app")[identity.ClientFile] = bytes.Replace(w.user("app")[identity.ClientFile], []byte(line), nil, 1)
+	w.run(time.Minute)
+	if got := string(w.user("app")[identity.ClientFile]); !strings.Contains(got, line) || w.writes != before+1 {
+		t.Errorf("after %d writes, want one, the file is:\n%s", w.writes-before, got)
+	}
+}
+
 func (w *world) moveToTLSAndBack() {
 	w.Helper()
 	for _, to := range []struct {

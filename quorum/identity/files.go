@@ -38,8 +38,9 @@ const (
 // Timeouts for users' configuration files. With them, a client gives up on a silent leader at about
 // the time when the voters elect the next one. See docs/clients.md. Add only properties that suit both
 // producers and consumers, and that old versions of librdkafka know, because it refuses unknown ones.
+// Java's reconnect backoff must exceed its metadata backoff, or a producer dials only the old leader.
 const (
-	javaTimeouts       = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=1000\n"
+	javaTimeouts       = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=1000\nreconnect.backoff.ms=1000\n"
 	librdkafkaTimeouts = "socket.timeout.ms=1500\n"
 )
 
