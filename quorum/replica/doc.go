@@ -15,7 +15,7 @@
 // This package also decides what clients see. Reads return only committed records and wait until
 // enough are available. The high watermark that clients see never decreases. A duplicate append gets
 // the same response as the original. lag.go decides which snapshot a read uses, and stop.go how
-// long a stopping member serves its readers.
+// long a stopping member serves its clients.
 //
 // A Replica is deterministic given the same directory, random source, events and times. The simulation
 // drives it with its own disk, clock and network.

@@ -6,9 +6,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// A graceful stop has two phases. A follower or an observer with readers first drains them: it
+// A graceful stop has three phases. A follower or an observer with readers first drains them: it
 // leaves the pool, and replicates and votes as usual while they move. Then the core shuts down,
-// for which a leader hands off. See ADR 62.
+// for which a leader hands off. Last, a member that has just led delays its exit, so that its
+// clients can ask it for the successor. See ADR 62.
 
 const (
 	// readerDrainTime is the usual length of a drain. In that time the leader takes the member out
@@ -21,6 +22,9 @@ const (
 	// voteTimeAfterWait is how long a voter that has waited for Tables still stays for an election.
 	// When all members stop, the waiting voters lead in turn, and that must not delay the last exit.
 	voteTimeAfterWait = 3 * time.Second
+	// stayAfterHandoff is how long a former leader stays once it knows its successor. A producer
+	// often has no other connection, and Java's keeps dialing a leader whose address drops packets.
+	stayAfterHandoff = 2 * time.Second
 )
 
 // Readers reports on the clients that read at a stopping member. Step calls its methods, so they
@@ -46,6 +50,8 @@ const (
 	notStopping stopPhase = iota
 	drainingReaders
 	stoppingCore
+	delayingExit
+	stopped
 )
 
 // stopState is the progress of a graceful stop.
@@ -53,38 +59,53 @@ type stopState struct {
 	phase    stopPhase
 	readers  Readers
 	began    raft.Instant
-	deadline raft.Instant  // of the whole stop, or Never
-	timeout  time.Duration // of the phase stoppingCore
+	deadline raft.Instant  // of the whole stop; it may be Never during the drain
+	timeout  time.Duration // of the phases after the drain
+
+	hasClients bool
 
 	nextCheck    raft.Instant
 	lackedLeader bool // at the last check
 	extended     bool // the drain has outlasted readerDrainTime
 }
 
+// succession follows the end of this member's leadership. It is kept outside a stop too, because
+// the handoff may come just before the signal.
+type succession struct {
+	pending   bool         // this member leads, or has led and knows no successor yet
+	stayUntil raft.Instant // 0 if this process has never had a successor
+}
+
 // Stopping reports whether a graceful stop has begun. The driver announces that with each Fetch.
 func (r *Replica) Stopping() bool { return r.stop.phase != notStopping }
 
-// ShutdownTimeout returns the time limit of a stop's last phase, and whether that phase has begun.
+// ShutdownTimeout returns the time limit of a stop after its drain, and whether the drain is over.
 func (r *Replica) ShutdownTimeout() (time.Duration, bool) {
-	return r.stop.timeout, r.stop.phase == stoppingCore
+	return r.stop.timeout, r.stop.phase >= stoppingCore
 }
 
 // MaxReaderLag is how long a member may lag behind the leader before it loses its readers.
 func MaxReaderLag(fetchTimeout time.Duration) time.Duration { return 2 * fetchTimeout }
 
 func (r *Replica) beginStop(e Stop) {
-	if r.stop.phase == drainingReaders {
+	switch r.stop.phase {
+	case drainingReaders:
 		return
+	case stoppingCore, delayingExit, stopped:
+		r.stopCore(e.Timeout)
+		return
+	case notStopping:
 	}
-	if e.Readers == nil || r.Stopping() || r.node.Status().Role != raft.Follower {
+
+	r.stop = stopState{
+		phase: drainingReaders, readers: e.Readers, hasClients: e.HasClients,
+		began: r.now, deadline: raft.Never, timeout: e.Timeout, nextCheck: r.now,
+	}
+	if e.Readers == nil || r.node.Status().Role != raft.Follower {
 		r.stopCore(e.Timeout)
 		return
 	}
 
-	r.stop = stopState{
-		phase: drainingReaders, readers: e.Readers,
-		began: r.now, deadline: raft.Never, timeout: e.Timeout, nextCheck: r.now,
-	}
 	if e.TimeoutIncludesDrain {
 		r.stop.deadline = r.now.Add(e.Timeout)
 	}
@@ -147,11 +168,46 @@ func (r *Replica) endDrain(tables int, reason string) {
 	r.stopCore(min(s.timeout, left))
 }
 
-// stopCore makes a leader hand off, or else let its observers fetch the last commits. A follower
-// or an observer stops immediately.
+// stopCore makes a leader hand off, or else let its observers fetch the last commits. The core of a
+// follower or an observer stops immediately.
 func (r *Replica) stopCore(timeout time.Duration) {
-	r.stop.phase = stoppingCore
+	r.stop.phase = max(r.stop.phase, stoppingCore)
+	r.stop.deadline = min(r.stop.deadline, r.now.Add(timeout))
 	r.stop.timeout = timeout
 	r.beforeAppend()
 	r.feed(raft.Shutdown{Timeout: timeout})
+}
+
+// recordSuccession notes when a former leader learns who leads now.
+func (r *Replica) recordSuccession() {
+	switch {
+	case r.leads:
+		r.succession = succession{pending: true}
+	case r.succession.pending && r.leader != raft.None && r.leader != r.cfg.Raft.Self.ID:
+		r.succession = succession{stayUntil: r.now.Add(stayAfterHandoff)}
+	}
+}
+
+// onCoreStopped ends the stop, unless clients still have to learn the successor. A core that has
+// stopped still fetches and votes, but never campaigns.
+func (r *Replica) onCoreStopped() {
+	r.stop.phase = delayingExit
+	if r.stop.hasClients && r.now < r.exitDue() {
+		r.out.ExitDelay = time.Duration(r.exitDue() - r.now)
+		return
+	}
+	r.exit()
+}
+
+// exitDue returns when a delayed exit must happen, or Never.
+func (r *Replica) exitDue() raft.Instant {
+	if r.stop.phase != delayingExit {
+		return raft.Never
+	}
+	return min(r.succession.stayUntil, r.stop.deadline)
+}
+
+func (r *Replica) exit() {
+	r.stop.phase = stopped
+	r.out.Stopped = true
 }

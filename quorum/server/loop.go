@@ -211,6 +211,9 @@ func (l *Loop) apply(out replica.Output) {
 		}
 		l.host.Send(send, tag)
 	}
+	if out.ExitDelay > 0 {
+		l.Log.Info("Delayed the exit, so that clients learn the new leader", "duration", out.ExitDelay)
+	}
 	l.stopped = l.stopped || out.Stopped
 }
 

@@ -7,7 +7,7 @@ func (l *Loop) Stop() {
 	l.Log.Info("Stopping", "role", l.replica.Status().Role.String(), "epoch", l.epoch)
 
 	_, explicit := l.cfg.Set["shutdown.timeout.ms"]
-	stop := replica.Stop{Timeout: l.cfg.ShutdownTimeout, TimeoutIncludesDrain: explicit}
+	stop := replica.Stop{Timeout: l.cfg.ShutdownTimeout, TimeoutIncludesDrain: explicit, HasClients: l.hasClients()}
 	if n, _ := l.readers.Load(); n > 0 {
 		stop.Readers = l.readers
 	}

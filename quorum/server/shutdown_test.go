@@ -226,7 +226,7 @@ func TestALeaderThatStopsPassesOverAWaitingVoter(t *testing.T) {
 
 					r.stop(waiting)
 					time.Sleep(apart)
-					wantStopAfter(t, r.stop(r.leader), 0)
+					wantStopAfter(t, r.stop(r.leader), 2*time.Second) // it stays for its Table
 					if s := other.Status(); s.Role != "Leader" || s.Epoch != epoch+1 {
 						t.Errorf("the third voter is %s in epoch %d, want Leader in %d", s.Role, s.Epoch, epoch+1)
 					}
@@ -279,7 +279,7 @@ func TestARemovalDoesNotCountOnAWaitingVoter(t *testing.T) {
 	}
 }
 
-func TestAWaitingVoterThatIsElectedStopsAtOnce(t *testing.T) {
+func TestAWaitingVoterThatIsElectedEndsItsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStopRig(t, 3)
 		waiting, behind := r.followers[0], r.followers[1]
@@ -291,7 +291,7 @@ func TestAWaitingVoterThatIsElectedStopsAtOnce(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		r.leader.Kill()
 		behind.Start()
-		wantStopAfter(t, stopped, 0)
+		wantStopAfter(t, stopped, 2*time.Second) // the stay after its handoff
 	})
 }
 

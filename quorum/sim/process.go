@@ -61,6 +61,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 	if out.Drain != nil {
 		m.coverDrain(out.Drain)
 	}
+	m.checkExitDelay(out)
 	m.stepped = m.w.now
 	if took := time.Duration(syncs) * m.slowness(); took > 0 {
 		m.w.trace.member(m, "waits %v for the disk", took)

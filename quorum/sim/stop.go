@@ -11,6 +11,7 @@ import (
 // This file stops members gracefully. successor.go checks their handoffs. The invariants here are:
 //
 //	StopsInTime          a stop ends within its limit, on the member's own clock
+//	NeverLeadsAgain      a former leader that delays its exit for its clients does not campaign
 //	ObserverHasAllAcked  if all other members stop without faults, an observer has every acknowledged record
 
 // The documented limits of a stop. They are repeated here so that a change in the replica is noticed.
@@ -88,6 +89,7 @@ func (m *member) drawStop(d dice) replica.Stop {
 		}
 		e.Readers = &m.readers
 	}
+	e.HasClients = e.Readers != nil
 	return e
 }
 
@@ -137,6 +139,18 @@ func (m *member) coverDrain(d *replica.Drain) {
 		m.w.saw(electedWhileDraining)
 	case d.Extended && d.EndReason == "":
 		m.w.saw(waitedForTables)
+	}
+}
+
+// checkExitDelay checks that a member whose core has stopped stays out of elections.
+func (m *member) checkExitDelay(out replica.Output) {
+	if out.ExitDelay > 0 {
+		m.staying = true
+		m.w.saw(stayedForClients)
+		m.w.trace.member(m, "delays its exit by %v", out.ExitDelay)
+	}
+	if m.staying && (m.seen.role == raft.Candidate || m.seen.role == raft.Leader) {
+		m.w.violate("NeverLeadsAgain", "node %d campaigns while it delays its exit: %s", m.id, m.situation())
 	}
 }
 

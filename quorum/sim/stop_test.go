@@ -65,6 +65,16 @@ var stopBugs = []planted{
 		arrange: frequentStops,
 	},
 	{
+		name: "the stay after a handoff ignores the timeout", within: 100, finds: []string{"StopsInTime"},
+		edits:   []edit{{"replica/stop.go", "return min(r.succession.stayUntil,", "if BUG {\nreturn r.succession.stayUntil\n}\nreturn min(r.succession.stayUntil,"}},
+		arrange: frequentStops,
+	},
+	{
+		name: "a former leader campaigns during its stay", within: 100, finds: []string{"NeverLeadsAgain"},
+		edits:   []edit{{"raft/node.go", "!n.hold.Elections && !n.stopping()", "!n.hold.Elections && (!n.stopping() || (BUG && n.stopped))"}},
+		arrange: frequentStops,
+	},
+	{
 		name: "a former leader does not serve its last records to observers", within: 200, finds: []string{"ObserverHasAllAcked"},
 		edits:   []edit{{"raft/drain.go", "if l == nil ||", "if BUG || l == nil ||"}},
 		arrange: onlyStopOfAll,

@@ -1,0 +1,118 @@
+package server
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// successorOf returns the other member that leads now. Unlike leader, it does not wait for all members to be ready.
+func (c *cluster) successorOf(old *testMember) *testMember {
+	c.t.Helper()
+	for _, m := range c.others(old) {
+		if s := c.status(m); s != nil && s.Role == "Leader" {
+			return m
+		}
+	}
+	c.t.Fatalf("member %d has no successor", old.ID)
+	return nil
+}
+
+// The client has one connection and sends nothing before the stop, like a producer between two writes.
+func TestALeaderThatStopsStillNamesItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		old := c.leader()
+		producer := newWire(t, old)
+		time.Sleep(time.Second)
+
+		old.Signal()
+		time.Sleep(1900 * time.Millisecond)
+		successor := int32(c.successorOf(old).ID)
+		metadata := producer.request("app", &kmsg.MetadataRequest{Version: 7}).(*kmsg.MetadataResponse)
+		if got := metadata.Topics[0].Partitions[0].Leader; got != successor {
+			t.Errorf("member %d names the leader %d, want its successor %d", old.ID, got, successor)
+		}
+
+		request := produce(build(t, -1, -1, -1, 1), -1).(pinned).Request.(*kmsg.ProduceRequest)
+		request.Version = 10
+		p := producer.request("app", request).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		if p.ErrorCode != kerr.NotLeaderForPartition.Code || p.CurrentLeader.LeaderID != successor {
+			t.Errorf("a write got %v and the leader %d, want a redirect to %d", code(p.ErrorCode), p.CurrentLeader.LeaderID, successor)
+		}
+	})
+}
+
+func TestHowLongAMemberStaysForItsClients(t *testing.T) {
+	handOff := func(ago time.Duration) func(*cluster, *testMember) {
+		return func(c *cluster, leader *testMember) {
+			c.lead(c.others(leader)[0])
+			time.Sleep(ago)
+		}
+	}
+	for name, test := range map[string]struct {
+		voters     int
+		properties []string
+		noClients  bool
+		before     func(c *cluster, leader *testMember)
+		want       time.Duration
+	}{
+		"a leader":             {voters: 3, want: 2 * time.Second},
+		"without clients":      {voters: 3, noClients: true},
+		"without a successor":  {voters: 1},
+		"with a short timeout": {voters: 3, properties: []string{"shutdown.timeout.ms=500"}, want: 500 * time.Millisecond},
+		"just after a handoff": {voters: 3, before: handOff(500 * time.Millisecond), want: 1500 * time.Millisecond},
+		"long after a handoff": {voters: 3, before: handOff(2 * time.Second)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, test.voters, 0, test.properties...)
+				m := c.leader()
+				if !test.noClients {
+					newWire(t, m)
+				}
+				time.Sleep(time.Second)
+				if test.before != nil {
+					test.before(c, m)
+				}
+
+				began := time.Now()
+				c.stop(m)
+				if took := time.Since(began); (took - test.want).Abs() > 100*time.Millisecond {
+					t.Errorf("the member stopped after %v, want about %v", took, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestAStayingLeaderDelaysNoWriteAndIsNotElectedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		old := c.leader()
+		writer := c.client()
+		c.append(writer, keyed("before", "v"))
+		time.Sleep(time.Second)
+
+		writeAfterStopOf := func(m *testMember) {
+			t.Helper()
+			began := time.Now()
+			m.Signal()
+			time.Sleep(time.Millisecond)
+			c.append(writer, keyed("after", "v"))
+			if took := time.Since(began); took > 100*time.Millisecond {
+				t.Errorf("the stop of member %d paused a write for %v", m.ID, took)
+			}
+		}
+		writeAfterStopOf(old)
+
+		second := c.successorOf(old)
+		writeAfterStopOf(second) // the first leader still runs, and votes for the third voter
+		if third := c.successorOf(second); third == old {
+			t.Errorf("the stopping member %d leads again", third.ID)
+		}
+	})
+}
