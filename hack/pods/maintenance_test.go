@@ -71,7 +71,7 @@ func (s *suite) warmDNSCache(ctx context.Context) (string, error) {
 
 	var names []string
 	for pod := range pods {
-		names = append(names, fmt.Sprintf("%s.%s-peers.%s.svc", pod, s.Name, s.Namespace), fmt.Sprintf("%s.%s.svc", pod, s.Namespace))
+		names = append(names, s.podHost(pod), s.serviceHost(pod))
 	}
 	s.t.Cleanup(every(time.Second, func() {
 		for _, name := range names {
