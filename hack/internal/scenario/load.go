@@ -26,6 +26,7 @@ func KafkaClient(way []kgo.Opt, more ...kgo.Opt) (*kgo.Client, error) {
 		kgo.ProduceRequestTimeout(time.Second),
 		kgo.FetchMaxWait(time.Second),
 		kgo.AlwaysRetryEOF(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), // kafkajs cannot read the default, Snappy
 	}, retryAfter(100*time.Millisecond), more)...)
 }
 
