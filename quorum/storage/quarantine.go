@@ -7,7 +7,6 @@ import (
 	"math"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -47,7 +46,7 @@ func Quarantine(fsys vfs.FS, dir string, o Options, timestamp int64) (kept strin
 		return "", err
 	}
 	fresh := logDir + replacementSuffix
-	if err := removeDir(fsys, fresh); err != nil {
+	if err := removeLogDir(fsys, fresh); err != nil {
 		return "", err
 	}
 	if err := makeDirs(fsys, dir, fresh); err != nil {
@@ -154,9 +153,6 @@ func (d *Dir) quarantineFiles(files []Damaged) error {
 	return nil
 }
 
-// IsQuarantine reports whether name is that of a quarantine directory.
-func IsQuarantine(name string) bool { return strings.Contains(name, "-0"+quarantineSuffix) }
-
 // Quarantined lists the paths of the quarantine directories.
 func (d *Dir) Quarantined() ([]string, error) {
 	names, err := d.fs.List(d.path)
@@ -167,11 +163,12 @@ func (d *Dir) Quarantined() ([]string, error) {
 	return names, ioFault(err)
 }
 
-// DeleteQuarantined deletes all quarantine directories. Any goroutine may call it.
+// DeleteQuarantined deletes all quarantine directories, but no file that a user has put there.
+// Any goroutine may call it.
 func (d *Dir) DeleteQuarantined() error {
 	dirs, err := d.Quarantined()
 	for _, dir := range dirs {
-		err = errors.Join(err, removeDir(d.fs, dir))
+		err = errors.Join(err, removeLogDir(d.fs, dir))
 	}
 	return err
 }
@@ -196,14 +193,22 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	return nil
 }
 
-// removeDir removes a directory that holds only files, if it exists.
-func removeDir(fsys vfs.FS, dir string) error {
-	names, err := fsys.List(dir)
+// removeLogDir removes the member's files from a former or unfinished log directory, and then the
+// directory. That fails if it has other files, which stay. It does not follow a link.
+func removeLogDir(fsys vfs.FS, dir string) error {
+	info, err := fsys.Stat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	if info.Link {
+		return fmt.Errorf("%s is a symbolic link: remove it", dir)
+	}
+
+	names, err := fsys.List(dir)
 	for _, name := range names {
-		err = errors.Join(err, fsys.Remove(path.Join(dir, name)))
+		if IsMemberFile(name) {
+			err = errors.Join(err, fsys.Remove(path.Join(dir, name)))
+		}
 	}
 	if err != nil {
 		return err

@@ -70,11 +70,15 @@ func (osFS) List(dir string) ([]string, error) {
 }
 
 func (osFS) Stat(name string) (Info, error) {
-	st, err := os.Stat(name)
+	st, err := os.Lstat(name)
+	link := err == nil && st.Mode().Type() == fs.ModeSymlink
+	if link {
+		st, err = os.Stat(name)
+	}
 	if err != nil {
 		return Info{}, err
 	}
-	return Info{Size: st.Size(), Dir: st.IsDir()}, nil
+	return Info{Size: st.Size(), Dir: st.IsDir(), Link: link}, nil
 }
 
 func (osFS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o750) }

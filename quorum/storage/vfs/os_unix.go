@@ -5,9 +5,15 @@ package vfs
 import (
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
-func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o600) }
+func openFile(name string, flag int) (*os.File, error) {
+	if flag&os.O_TRUNC != 0 {
+		flag |= syscall.O_NOFOLLOW
+	}
+	return os.OpenFile(name, flag, 0o600)
+}
 
 func rename(from, to string) error { return os.Rename(from, to) }
 

@@ -41,6 +41,7 @@ type File interface {
 type Info struct {
 	Size int64
 	Dir  bool
+	Link bool // the name is a symbolic link, and the other fields describe its target
 }
 
 // FS is a file system. Paths are slash separated. Errors match io/fs's sentinels (fs.ErrNotExist, …) and syscall errnos.
@@ -50,6 +51,7 @@ type FS interface {
 	// OpenReadWrite opens an existing file for reading and writing.
 	OpenReadWrite(name string) (File, error)
 	// Create creates an empty file, or truncates an existing one, and opens it for reading and writing.
+	// On Unix it fails for a symbolic link, whose target may be any file.
 	Create(name string) (File, error)
 	// Rename moves a file over whatever has the new name. Durable after SyncDir of the directory.
 	Rename(from, to string) error
@@ -89,27 +91,26 @@ func Exists(fsys FS, name string) (bool, error) {
 	return err == nil, err
 }
 
-// RemoveAll removes name and everything below it. It succeeds if name does not exist.
+// RemoveAll removes name and everything below it. It removes a link instead of following it. It succeeds
+// if name does not exist, or if another process removes the same files at the same time.
+//
+// The caller must know that the tree has none of the user's files.
 func RemoveAll(fsys FS, name string) error {
-	info, err := fsys.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if info.Dir {
-		names, err := fsys.List(name)
-		if err != nil {
-			return err
-		}
+	err := fsys.Remove(name)
+	if notEmpty := errors.Is(err, fs.ErrExist); notEmpty {
+		names, _ := fsys.List(name) // after a failure, the second Remove fails too
 		for _, inner := range names {
 			if err := RemoveAll(fsys, path.Join(name, inner)); err != nil {
 				return err
 			}
 		}
+		err = fsys.Remove(name)
 	}
-	return fsys.Remove(name)
+
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // ReadFile returns the content of a small file.
