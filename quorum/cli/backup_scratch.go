@@ -3,7 +3,6 @@ package cli
 import (
 	"crypto/rand"
 	"errors"
-	"io/fs"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -29,7 +28,7 @@ func claimVerifyDir(fsys vfs.FS, scratch string) (dir string, release func(), er
 	}
 
 	release = func() {
-		_ = removeTree(fsys, dir) // the next run removes what remains
+		_ = vfs.RemoveAll(fsys, dir) // the next run removes what remains
 		_ = lock.Close()
 		_ = fsys.Remove(dir + verifyLockSuffix)
 	}
@@ -66,27 +65,8 @@ func removeAbandonedCopies(fsys vfs.FS, scratch string) error {
 		dir := path.Join(scratch, name)
 		// The lock file of another user cannot be opened.
 		if running, err := fsys.Locked(dir + verifyLockSuffix); err == nil && !running {
-			errs = append(errs, removeTree(fsys, dir), removeTree(fsys, dir+verifyLockSuffix))
+			errs = append(errs, vfs.RemoveAll(fsys, dir), vfs.RemoveAll(fsys, dir+verifyLockSuffix))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// removeTree differs from vfs.RemoveAll in that it removes a link instead of following it, and that
-// another process may remove the same files at the same time.
-func removeTree(fsys vfs.FS, name string) error {
-	err := fsys.Remove(name)
-	if notEmpty := errors.Is(err, fs.ErrExist); notEmpty {
-		names, _ := fsys.List(name) // after a failure, the second Remove fails too
-		for _, inner := range names {
-			if err := removeTree(fsys, path.Join(name, inner)); err != nil {
-				return err
-			}
-		}
-		err = fsys.Remove(name)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }

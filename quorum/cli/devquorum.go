@@ -259,6 +259,11 @@ func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[s
 // complete.
 func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string, bootstrap []string, initial raft.VoterSet) error {
 	dir := path.Join(q.dir, fmt.Sprint(id))
+	file := dir + ".properties"
+	if there, _ := vfs.Exists(q.env.FS, file); there {
+		return fmt.Errorf("a new member would overwrite %s: move it out of %s, or use another --dir", file, q.dir)
+	}
+
 	options := storage.FormatOptions{ClusterID: cluster, NodeID: id, InitialVoters: initial, KRaftVersion: 1, Topic: q.topic}
 	if err := storage.Format(q.env.FS, dir, options); err != nil {
 		return err
@@ -283,7 +288,6 @@ func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string,
 	if err != nil {
 		return err
 	}
-	file := path.Join(q.dir, fmt.Sprint(id)+".properties")
 	if err := vfs.WriteFileAtomic(q.env.FS, file, text); err != nil {
 		return err
 	}

@@ -30,7 +30,10 @@ func (s shell) env(stdin string, args ...string) (Env, *bytes.Buffer, *bytes.Buf
 	env, stdout, stderr := world(s.t, args...)
 	env.Stdin, env.Dial = strings.NewReader(stdin), s.q.Net.Dial
 	env.LookupEnv = func(name string) (string, bool) {
-		return strings.Join(s.q.Addresses(config.Client), ","), name == "QUORUM_BOOTSTRAP_SERVER"
+		if name != "QUORUM_BOOTSTRAP_SERVER" {
+			return "", false
+		}
+		return strings.Join(s.q.Addresses(config.Client), ","), true
 	}
 	return env, stdout, stderr
 }

@@ -84,7 +84,9 @@ const (
 
 var (
 	chainPattern = regexp.MustCompile(`^[^/]+\.[^/]+/\d{8}T\d{6}Z-[0-9a-f]{8}/`)
-	logPattern   = regexp.MustCompile(`^log/(\d{6,9})-(\d{1,18})-(\d{1,10})-(\d{1,18})$`)
+	// objectPattern matches the names within a chain, also those that an interrupted write leaves.
+	objectPattern = regexp.MustCompile(`^(base/\d{6,}|log/\d{6,}(-\d+){3})(\.tmp)?$`)
+	logPattern    = regexp.MustCompile(`^log/(\d{6,9})-(\d{1,18})-(\d{1,10})-(\d{1,18})$`)
 )
 
 func (e logEntry) name() string { return fmt.Sprintf(logNameFormat, e.number, e.end, e.epoch, e.time) }
@@ -149,8 +151,8 @@ func listNames(ctx context.Context, s store.Store) (*Catalog, error) {
 			return
 		}
 		prefix := chainPattern.FindString(name)
-		if prefix == "" {
-			return
+		if prefix == "" || !objectPattern.MatchString(name[len(prefix):]) {
+			return // not a backup's object, so it must never be deleted
 		}
 		chain := chains[prefix]
 		if chain == nil {

@@ -186,7 +186,7 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 	asWritten.ToOffset = want.last.end
 	asWritten.damage = nil
 	progress := func(done, _ int64) { p.Progress("checking", done) }
-	digest, err := catalog.verify(ctx, &asWritten, p.currentKeys(), p.FS, path.Join(p.scratch, "check"), progress)
+	digest, err := catalog.verify(ctx, &asWritten, p.currentKeys(), p.FS, path.Join(p.scratch, checkDir), progress)
 	if err == nil && !bytes.Equal(digest, want.digest) {
 		err = damaged(w.path(), "differs from what the quorum committed")
 	}
@@ -203,7 +203,7 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 	if chain.damage != nil {
 		return nil, c.withLastGoodPoint(chain, chain.intact, chain.damage)
 	}
-	if err := emptyDirectory(fsys, dir); err != nil {
+	if err := emptyMemberDir(fsys, dir); err != nil {
 		return nil, err
 	}
 	// The topic's mode is not known here, so the log is not compacted.
@@ -214,7 +214,7 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 		return nil, err
 	}
 	err = c.build(ctx, r, p, p.restored(Request{}, next), next.Epoch, target{fs: fsys, dir: dir, format: storage.FormatOptions{}})
-	return r.digest.Sum(nil), errors.Join(err, vfs.RemoveAll(fsys, dir))
+	return r.digest.Sum(nil), errors.Join(err, removeMemberDir(fsys, dir))
 }
 
 // audit checks that a restore would choose this backup's history, and that all chains of the history

@@ -75,8 +75,8 @@ func (p *process) startObserver(ctx context.Context) (*observer, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := path.Join(p.scratch, "observer")
-	if err := emptyDirectory(p.FS, dir); err != nil {
+	dir := path.Join(p.scratch, observerDir)
+	if err := emptyMemberDir(p.FS, dir); err != nil {
 		return nil, err
 	}
 	properties, err := config.Render(map[string]string{

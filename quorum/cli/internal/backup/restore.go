@@ -114,7 +114,7 @@ func Restore(ctx context.Context, o RestoreOptions) (Result, error) {
 		}
 	}
 	// Free the space, but keep the work directory itself, which marks the restore as unfinished.
-	return Result{}, errors.Join(first, emptyDirectory(o.FS, path.Join(dir, workDir)))
+	return Result{}, errors.Join(first, emptyMemberDir(o.FS, path.Join(dir, workDir)))
 }
 
 // claimDirectory locks a directory that is empty or holds an unfinished restore, and reports which of the two it is.
@@ -133,6 +133,7 @@ func (o RestoreOptions) claimDirectory() (lock io.Closer, resumed bool, err erro
 			err = fmt.Errorf("%s contains %s: a restore needs an empty directory", dir, name)
 		}
 	}
+	err = cmp.Or(err, checkRemovable(o.FS, path.Join(dir, workDir)), checkRemovable(o.FS, path.Join(dir, o.logDirName())))
 	if err != nil {
 		return nil, false, errors.Join(err, lock.Close())
 	}
@@ -170,7 +171,7 @@ func (p Point) restored(r Request, next raft.OffsetAndEpoch) status.Restored {
 func (o RestoreOptions) restorePoint(ctx context.Context, chosen choice, p Point) (status.Restored, error) {
 	c, restored := o.Config, p.restored(o.Request, chosen.next)
 	work, logDir := path.Join(c.LogDir, workDir), path.Join(c.LogDir, o.logDirName())
-	if err := errors.Join(emptyDirectory(o.FS, work), syncDirs(o.FS, path.Dir(c.LogDir), c.LogDir), vfs.RemoveAll(o.FS, logDir)); err != nil {
+	if err := errors.Join(emptyMemberDir(o.FS, work), syncDirs(o.FS, path.Dir(c.LogDir), c.LogDir), removeMemberDir(o.FS, logDir)); err != nil {
 		return restored, err
 	}
 	r := &replayer{
@@ -193,7 +194,7 @@ func (o RestoreOptions) restorePoint(ctx context.Context, chosen choice, p Point
 	if err := o.FS.SyncDir(c.LogDir); err != nil {
 		return restored, err
 	}
-	return restored, vfs.RemoveAll(o.FS, work)
+	return restored, removeMemberDir(o.FS, work)
 }
 
 // target is an empty directory, and the member that it is for.
@@ -278,7 +279,8 @@ func (o RestoreOptions) existing() (Result, error) {
 	}
 	result, err := o.result(*restored)
 	result.Existed = true
-	return result, errors.Join(err, vfs.RemoveAll(o.FS, path.Join(c.LogDir, workDir)))
+	_ = removeMemberDir(o.FS, path.Join(c.LogDir, workDir)) // the member ignores what remains
+	return result, err
 }
 
 func (o RestoreOptions) result(restored status.Restored) (Result, error) {
@@ -315,18 +317,6 @@ func syncDirs(fsys vfs.FS, dirs ...string) error {
 		}
 	}
 	return nil
-}
-
-// emptyDirectory creates a directory, or removes its content.
-func emptyDirectory(fsys vfs.FS, dir string) error {
-	if err := fsys.MkdirAll(dir); err != nil {
-		return err
-	}
-	names, err := fsys.List(dir)
-	for _, name := range names {
-		err = cmp.Or(err, vfs.RemoveAll(fsys, path.Join(dir, name)))
-	}
-	return err
 }
 
 // Unfinished reports whether a restore into dir is running or was interrupted.

@@ -88,7 +88,13 @@ type process struct {
 	checker     checker
 }
 
-// newProcess locks and empties the scratch directory. The caller must call release.
+// The member directories in the scratch directory.
+const (
+	observerDir = "observer"
+	checkDir    = "check"
+)
+
+// newProcess locks the scratch directory, and removes the copies of an earlier process. The caller must call release.
 func newProcess(o Options) (p *process, release func(), err error) {
 	o.limits = cmp.Or(o.limits, defaultLimits)
 	if o.wall == nil {
@@ -110,15 +116,26 @@ func newProcess(o Options) (p *process, release func(), err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("scratch directory %s: %w: each backup needs its own", o.Scratch, err)
 	}
+
+	existed, err := vfs.Exists(o.FS, p.scratch)
 	release = func() {
-		_ = vfs.RemoveAll(o.FS, p.scratch) // the next start removes what remains
+		_ = p.removeCopies() // the next start removes what remains
+		if !existed {
+			_ = o.FS.Remove(p.scratch) // only if it is empty
+		}
 		_ = lock.Close()
 	}
-	if err := emptyDirectory(o.FS, p.scratch); err != nil {
+	if err := cmp.Or(err, p.removeCopies()); err != nil {
 		release()
 		return nil, nil, err
 	}
 	return p, release, nil
+}
+
+// removeCopies leaves everything else in the scratch directory alone, because that may also be the
+// location of the backups.
+func (p *process) removeCopies() error {
+	return errors.Join(removeMemberDir(p.FS, path.Join(p.scratch, observerDir)), removeMemberDir(p.FS, path.Join(p.scratch, checkDir)))
 }
 
 func (p *process) loadKeys() (err error) {

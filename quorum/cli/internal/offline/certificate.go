@@ -7,6 +7,7 @@ import (
 	"net"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -289,6 +290,13 @@ func (k *Keyring) create() (err error) {
 	if k.cluster == "" {
 		return fmt.Errorf("%s has no CA yet: give the --cluster-id that quorum format got", k.Dir)
 	}
+	for _, name := range []string{server.AuthorityFile, accessFile} {
+		if there, _ := vfs.Exists(k.env.FS, k.Path(name)); there {
+			return fmt.Errorf("%s has no %s, and a new CA would overwrite %s: use another directory, or move that file away",
+				k.Dir, keyFile, k.Path(name))
+		}
+	}
+
 	if k.authority, err = identity.NewAuthority(k.cluster, k.now); err != nil {
 		return err
 	}
@@ -373,9 +381,9 @@ func (k *Keyring) Save() error {
 	}
 	for _, name := range append([]string{"."}, names...) {
 		access := k.Access
-		if strings.HasPrefix(name, backupDirPrefix) {
+		if k.isFolderOf(backupDirPrefix, name) {
 			access = access.ForBackup()
-		} else if name != "." && !strings.HasPrefix(name, MemberDirPrefix) {
+		} else if name != "." && !k.isFolderOf(MemberDirPrefix, name) {
 			continue
 		}
 		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access.Render()} {
@@ -389,4 +397,20 @@ func (k *Keyring) Save() error {
 		}
 	}
 	return nil
+}
+
+// isFolderOf reports whether addCertificate has created an entry. Users keep copies under similar names,
+// such as member-0.old, or backup-2027 for a copy of the whole directory.
+func (k *Keyring) isFolderOf(dirPrefix, name string) bool {
+	has := func(file string) bool {
+		there, _ := vfs.Exists(k.env.FS, path.Join(k.Dir, name, file))
+		return there
+	}
+
+	id, hasPrefix := strings.CutPrefix(name, dirPrefix)
+	if _, err := strconv.ParseUint(id, 10, 31); !hasPrefix || err != nil {
+		return false
+	}
+	// The member's key may have been moved to its machine.
+	return has(server.MemberFile) || (has(accessFile) && !has(keyFile))
 }
