@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,8 +41,12 @@ The report contains no records and no Secrets. It includes the images, resources
 out environment variables, arguments, annotation values, other containers' logs, and log lines about other quorums.`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "the file to write (default: NAME-report-TIME.zip)")
+	cmd.Flags().StringVarP(&file, "file", "f", "", "the file to write, which must be new or an earlier report (default: NAME-report-TIME.zip)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := checkReplaceable(file); err != nil {
+			return err
+		}
+
 		mq, err := c.quorum(cmd.Context(), args)
 		if err != nil {
 			return err
@@ -64,6 +69,26 @@ out environment variables, arguments, annotation values, other containers' logs,
 	return cmd
 }
 
+// quorumFile is in every report.
+const quorumFile = "quorum.yaml"
+
+// checkReplaceable fails if writing a file would destroy anything but an earlier report. In other
+// commands -f names a manifest to read, so that mistake is easy to make.
+func checkReplaceable(file string) error {
+	info, err := os.Stat(file)
+	if hasContent := err == nil && info.Mode().IsRegular() && info.Size() > 0; !hasContent {
+		return nil
+	}
+
+	if earlier, err := zip.OpenReader(file); err == nil {
+		defer earlier.Close()
+		if slices.ContainsFunc(earlier.File, func(f *zip.File) bool { return f.Name == quorumFile }) {
+			return nil
+		}
+	}
+	return fmt.Errorf("--file %s exists, and is not a report: name a new file", file)
+}
+
 // report writes the ZIP file of `kubectl quorum report`. Reports are made when things are broken, so a
 // failure to collect something does not stop it: it lists such failures in missing.txt.
 type report struct {
@@ -75,7 +100,7 @@ type report struct {
 
 func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
 	fmt.Fprintln(r.progress, "reading the quorum's objects")
-	r.add("quorum.yaml", func() ([]byte, error) { return yaml.Marshal(visibleQuorum(mq)) })
+	r.add(quorumFile, func() ([]byte, error) { return yaml.Marshal(visibleQuorum(mq)) })
 	r.add("status.txt", func() ([]byte, error) {
 		return text(func(w io.Writer) error { return showStatus(w, mq, r.members, r.revisions(ctx, mq)) })
 	})

@@ -1,6 +1,11 @@
 package main
 
 import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -64,5 +69,40 @@ func TestReportOmitsSecretsOfBackups(t *testing.T) {
 	text, err := yaml.Marshal(visibleQuorum(mq))
 	if err != nil || strings.Contains(string(text), secret) || strings.Count(string(text), "role:") != 2 {
 		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+func TestReportReplacesOnlyAnEarlierReport(t *testing.T) {
+	zipOf := func(name string) []byte {
+		var content bytes.Buffer
+		w := zip.NewWriter(&content)
+		if _, err := w.Create(name); errors.Join(err, w.Close()) != nil {
+			t.Fatal("cannot write a ZIP file")
+		}
+		return content.Bytes()
+	}
+	dir := t.TempDir()
+	err := os.Symlink("orders.yaml", filepath.Join(dir, "link"))
+	for name, content := range map[string][]byte{
+		"orders.yaml": []byte("kind: MetadataQuorum"), "other.zip": zipOf("notes"), "report.zip": zipOf(quorumFile), "empty": nil,
+	} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, name := range []string{"report.zip", "empty", "new"} {
+		if err := checkReplaceable(filepath.Join(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+	for _, name := range []string{"orders.yaml", "link", "other.zip"} {
+		cmd, file := newReport(&cluster{}), filepath.Join(dir, name)
+		cmd.SetArgs([]string{"-f", file})
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), file+" exists") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
 	}
 }
