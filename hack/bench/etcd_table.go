@@ -14,7 +14,7 @@ var (
 	_ sharedSystem   = etcd{}
 )
 
-func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (keyValueStore, error) {
+func (e etcd) openStore(_ context.Context, c *cluster, leader *member, _ string) (keyValueStore, error) {
 	connected, err := e.connect(c, leader, workload{})
 	if err != nil {
 		return nil, err

@@ -112,7 +112,7 @@ func (q quorum) state(ctx context.Context, m *member) (state, error) {
 
 func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) {
 	if w.tables || (q.tables && w.faults) {
-		t, err := openTable(context.Background(), c.bootstrap(leader, w))
+		t, err := openTable(context.Background(), c.bootstrap(leader, w), "")
 		return tableClient{table: t}, err
 	}
 	if !q.tls {

@@ -48,8 +48,10 @@ func allScenarios() []scenario {
 		{name: "fanout=1000", kinds: withNATS, measure: fanout(1000, 10)},
 		{name: "fanout=5000", kinds: withNATS, measure: fanout(5000, 1)},
 
-		{name: "table=get16", kinds: withEtcd, measure: onStores(16, 16, false)},
-		{name: "table=cas16", kinds: withEtcd, measure: onStores(16, 16, true)},
+		{name: "table=get16", kinds: withEtcd, measure: counters{workers: 16}.measure},
+		{name: "table=cas16", kinds: withEtcd, measure: counters{workers: 16, increments: true}.measure},
+		{name: "table=cas16-own", kinds: withEtcd, measure: counters{workers: 16, increments: true, ownPrefix: true}.measure},
+		{name: "table=cas1-beside100", kinds: withEtcd, measure: counters{workers: 1, increments: true, ownPrefix: true, consumers: 100}.measure},
 		{name: "table=load", kinds: withEtcd, measure: loadKeys},
 		{name: "table=rest", kinds: withEtcd, measure: loadAtRest},
 		{name: "shared=rewrites", kinds: withEtcd, measure: loadAfterRewrites},

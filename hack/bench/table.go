@@ -12,8 +12,8 @@ import (
 
 // keyValueSystem is a system with current values and compare-and-set.
 type keyValueSystem interface {
-	// openStore returns a new client.
-	openStore(ctx context.Context, c *cluster, leader *member) (keyValueStore, error)
+	// openStore returns a new client that uses only the keys with a prefix.
+	openStore(ctx context.Context, c *cluster, leader *member, prefix string) (keyValueStore, error)
 	// loadAll reads the current value of every key with a new client, and returns their number.
 	loadAll(ctx context.Context, c *cluster, leader *member) (int, error)
 }
@@ -34,70 +34,115 @@ var (
 	laterLoad    = unit("later-load-ms")
 )
 
-// onStores measures workers that each have their own client, and either get or increment one of the keys in a loop. It fails if
-// the counters do not add up afterwards.
-func onStores(workers, keys int, increments bool) measurement {
-	return func(ctx context.Context, c *cluster) (figures, error) {
-		leader, err := c.up(ctx, earlyElection)
+// counters are workers that each have their own client and key, which they either get or increment in a loop.
+type counters struct {
+	workers    int
+	increments bool
+	ownPrefix  bool // each Table follows only its key; a client of etcd never follows any
+	consumers  int  // Kafka consumers, or watchers of etcd, that follow all writes
+}
+
+// counterKey is no prefix of another worker's key.
+func counterKey(worker int) string { return strconv.Itoa(worker) + "/" }
+
+// measure fails if the counters do not add up afterwards.
+func (w counters) measure(ctx context.Context, c *cluster) (figures, error) {
+	leader, err := c.up(ctx, earlyElection)
+	if err != nil {
+		return nil, err
+	}
+
+	stores := make([]keyValueStore, w.workers)
+	for i := range stores {
+		prefix := ""
+		if w.ownPrefix {
+			prefix = counterKey(i)
+		}
+		if stores[i], err = c.system.(keyValueSystem).openStore(ctx, c, leader, prefix); err != nil {
+			return nil, err
+		}
+		defer stores[i].close()
+		if err := stores[i].increment(ctx, counterKey(i)); err != nil {
+			return nil, err
+		}
+	}
+	want := w.workers
+
+	if w.consumers > 0 {
+		read, err := c.system.(watchable).watch(ctx, c, leader)
 		if err != nil {
 			return nil, err
 		}
-		key := func(worker int) string { return strconv.Itoa(worker % keys) }
-		stores := make([]keyValueStore, workers)
-		for i := range stores {
-			if stores[i], err = c.system.(keyValueSystem).openStore(ctx, c, leader); err != nil {
+		r := startReaders(ctx, c, w.consumers, withoutValues(read))
+		defer r.stop()
+
+		// A consumer starts at the end of the log, so only a later write shows that it follows.
+		for ; r.served.Load() < int64(w.consumers); want++ {
+			if err := stores[0].increment(ctx, counterKey(0)); err != nil {
 				return nil, err
 			}
-			defer stores[i].close()
-			if err := stores[i].increment(ctx, key(i)); err != nil {
-				return nil, err
-			}
+			pause(ctx, 50*time.Millisecond)
 		}
-		window := span{from: now() + c.options.duration/5}
-		window.to = window.from + c.options.duration
-		var mu sync.Mutex
-		var latencies []float64
-		var running sync.WaitGroup
-		want := workers
-		for i, s := range stores {
-			running.Go(func() {
-				for began := now(); began < window.to; began = now() {
-					if err := operate(ctx, s, key(i), increments); err != nil {
-						c.fail(err)
-						return
-					}
-					ended := now()
-					mu.Lock()
-					if increments {
-						want++
-					}
-					if ended > window.from && ended <= window.to {
-						latencies = append(latencies, milliseconds(ended-began))
-					}
-					mu.Unlock()
-				}
-			})
-		}
-		running.Wait()
-		return figures{
-			operations:   float64(len(latencies)) / c.options.duration.Seconds(),
-			operationP50: quantile(latencies, 0.5), operationP99: quantile(latencies, 0.99),
-		}, checkSum(ctx, stores[0], keys, want)
+	}
+
+	latencies, done := w.run(ctx, c, stores)
+	if w.increments {
+		want += done
+	}
+	return figures{
+		operations:   float64(len(latencies)) / c.options.duration.Seconds(),
+		operationP50: quantile(latencies, 0.5), operationP99: quantile(latencies, 0.99),
+	}, checkSum(ctx, stores, want)
+}
+
+// withoutValues is for readers of values that have no time stamp.
+func withoutValues(read reading) reading {
+	zeroStamp := make([]byte, stampBytes)
+	return func(ctx context.Context, i int, got func(int, []byte)) error {
+		return read(ctx, i, func(values int, _ []byte) { got(values, zeroStamp) })
 	}
 }
 
-func operate(ctx context.Context, s keyValueStore, key string, increments bool) error {
-	if increments {
+// run returns the latencies in milliseconds after the warm-up, and the number of all operations.
+func (w counters) run(ctx context.Context, c *cluster, stores []keyValueStore) (latencies []float64, done int) {
+	window := span{from: now() + c.options.duration/5}
+	window.to = window.from + c.options.duration
+
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	for i, s := range stores {
+		running.Go(func() {
+			for began := now(); began < window.to; began = now() {
+				if err := w.operate(ctx, s, counterKey(i)); err != nil {
+					c.fail(err)
+					return
+				}
+				ended := now()
+				mu.Lock()
+				done++
+				if ended > window.from && ended <= window.to {
+					latencies = append(latencies, milliseconds(ended-began))
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+	return latencies, done
+}
+
+func (w counters) operate(ctx context.Context, s keyValueStore, key string) error {
+	if w.increments {
 		return s.increment(ctx, key)
 	}
 	_, err := s.get(ctx, key)
 	return err
 }
 
-func checkSum(ctx context.Context, s keyValueStore, keys, want int) error {
+func checkSum(ctx context.Context, stores []keyValueStore, want int) error {
 	sum := 0
-	for key := range keys {
-		value, err := s.get(ctx, strconv.Itoa(key))
+	for i, s := range stores {
+		value, err := s.get(ctx, counterKey(i))
 		if err != nil {
 			return err
 		}
@@ -177,12 +222,12 @@ func timeLoad(ctx context.Context, c *cluster, leader *member) (float64, error) 
 	return milliseconds(now() - began), err
 }
 
-func openTable(ctx context.Context, bootstrap []string) (*quorumclient.Table, error) {
-	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, bootstrap, quorumclient.TableOptions{})
+func openTable(ctx context.Context, bootstrap []string, prefix string) (*quorumclient.Table, error) {
+	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, bootstrap, quorumclient.TableOptions{Prefix: prefix})
 }
 
-func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (keyValueStore, error) {
-	t, err := openTable(ctx, c.bootstrap(leader, workload{}))
+func (quorum) openStore(ctx context.Context, c *cluster, leader *member, prefix string) (keyValueStore, error) {
+	t, err := openTable(ctx, c.bootstrap(leader, workload{}), prefix)
 	return tableStore{t}, err
 }
 

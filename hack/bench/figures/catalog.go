@@ -145,6 +145,8 @@ var tables = []table{
 	{name: "keys", rows: []row{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
 		figure(tableColumns, "table=cas16", "ops/s", "Compare-and-sets per second with 16 clients on 16 keys").asRate(),
+		figure(tableColumns, "table=cas16-own", "ops/s", "Compare-and-sets per second with 16 clients that each follow only their key").asRate(),
+		figure(tableColumns, "table=cas1-beside100", "ops/s", "Compare-and-sets per second with one client beside 100 consumers").asRate(),
 	}},
 	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000)})},
 	{name: "links", rows: []row{
