@@ -35,42 +35,67 @@ var (
 	flagSeeds = goflag.Int("seeds", 0, "how many fresh seeds TestWorlds runs; 0: the same few as always")
 )
 
-// Two quorums run side by side while members restart and the network partitions, resets and misroutes
-// connections. The members are complete servers on an in-memory network. When the faults end, both
-// quorums must recover.
+// TestWorlds runs complete servers under random faults, on an in-memory network. There are two kinds of worlds:
+//
+//   - neighbors: Two quorums run side by side while members restart and the network partitions, resets and misroutes
+//     connections. When the faults end, both quorums must recover.
+//   - clients: Applications use a quorum through package client. See clientWorld.
+//
+// They are separate because quorums with one cluster ID tell each other apart by records that snapshots would remove, and a
+// client cannot tell them apart at all.
 //
 // The test runs in virtual time. Goroutine scheduling is not controlled, so a seed fixes the faults
 // but not their outcome.
 func TestWorlds(t *testing.T) {
-	if *flagSeed != 0 {
-		runWorld(t, *flagSeed)
-		return
-	}
-	seeds := []uint64{1, 2, 3, 4}
-	if testing.Short() {
-		seeds = seeds[:1] // the race detector makes it ten times slower
-	}
-	if *flagSeeds > 0 {
-		seeds = nil
-		for range *flagSeeds {
-			seeds = append(seeds, mathrand.Uint64())
-		}
-	}
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runWorld(t, seed) })
+	for _, kind := range []worldKind{
+		{name: "neighbors", fixedSeeds: 4, create: newWorld, run: (*world).run},
+		{name: "clients", fixedSeeds: 12, create: newEmptyWorld, run: runClientWorld},
+	} {
+		t.Run(kind.name, func(t *testing.T) {
+			for _, seed := range worldSeeds(kind.fixedSeeds) {
+				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runWorld(t, kind, seed) })
+			}
+		})
 	}
 }
 
-func runWorld(t *testing.T, seed uint64) {
+type worldKind struct {
+	name       string
+	fixedSeeds uint64
+	create     func(t *testing.T, seed uint64) *world
+	run        func(*world)
+}
+
+// worldSeeds returns the seeds that the flags ask for, or else those from 1 to fixed.
+func worldSeeds(fixed uint64) (seeds []uint64) {
+	switch {
+	case *flagSeed != 0:
+		return []uint64{*flagSeed}
+	case *flagSeeds > 0:
+		for range *flagSeeds {
+			seeds = append(seeds, mathrand.Uint64())
+		}
+	case testing.Short():
+		return []uint64{1} // the race detector makes it ten times slower
+	default:
+		for seed := range fixed {
+			seeds = append(seeds, seed+1)
+		}
+	}
+	return seeds
+}
+
+func runWorld(t *testing.T, kind worldKind, seed uint64) {
 	var w *world
 	defer func() { // a bubble that fails ends its test
 		if t.Failed() || *flagSeed != 0 {
-			t.Logf("seed %d; its plan repeats with go test ./quorum/server -run 'TestWorlds$' -seed=%d -v\n%s", seed, seed, w.log.String())
+			t.Logf("its plan repeats with go test -tags=synctests ./quorum/server -run TestWorlds/%s -seed=%d -v\n%s",
+				kind.name, seed, w.log.String())
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		w = newWorld(t, seed)
-		w.run()
+		w = kind.create(t, seed)
+		kind.run(w)
 	})
 }
 
@@ -143,14 +168,21 @@ func (w *world) errorf(format string, args ...any) {
 	w.t.Errorf(format, args...)
 }
 
+const otherCluster = "T3RoZXJDbHVzdGVySWRYWA"
+
+func newEmptyWorld(t *testing.T, seed uint64) *world {
+	return &world{t: t, rng: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
+}
+
+// newWorld returns a world with two formatted quorums.
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
+	w := newEmptyWorld(t, seed)
 	oneID := w.rng.IntN(2) == 0
 	for i, name := range []string{"red", "blue"} {
 		s := &worldQuorum{world: w, name: name, ids: map[int64]bool{}}
-		s.Quorum = &rig.Quorum{T: t, ClusterID: testCluster, Static: w.rng.IntN(3) == 0, Timeout: time.Minute}
+		s.Quorum = &rig.Quorum{T: w.t, ClusterID: testCluster, Static: w.rng.IntN(3) == 0, Timeout: time.Minute}
 		if i > 0 && !oneID {
-			s.ClusterID = "T3RoZXJDbHVzdGVySWRYWA"
+			s.ClusterID = otherCluster
 		}
 		w.quorums = append(w.quorums, s)
 		for id := range raft.NodeID(3) {

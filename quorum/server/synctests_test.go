@@ -1,0 +1,5 @@
+//go:build synctests
+
+package server
+
+func init() { kgoMayBlockInBubble = true }
