@@ -122,7 +122,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 // no bug: make sim-bugs does that.
 func TestPlantedPatchesStillApply(t *testing.T) {
 	plantAll(t, coreBugs)
-	plantAll(t, wholeBugs)
+	plantAll(t, slices.Concat(wholeBugs, clientBugs))
 }
 
 // No single planted bug makes a leader load a snapshot, because a leader has all committed records. So
@@ -167,7 +167,7 @@ func plantAll(t *testing.T, bugs []planted) string {
 				t.Fatalf("bug %q: %s has %d places that read %q, want 1: follow the code with the bug", b.name, e.file, n, e.old)
 			}
 			name := "Planted"
-			if !strings.HasPrefix(e.file, "raft/") {
+			if !strings.HasPrefix(e.file, "raft/") && !strings.HasPrefix(e.file, "client/") {
 				name = "raft.Planted"
 			}
 			condition := fmt.Sprintf("(%s == %q)", name, b.name)
@@ -177,7 +177,9 @@ func plantAll(t *testing.T, bugs []planted) string {
 			texts[e.file] = strings.Replace(text, e.old, strings.ReplaceAll(e.new, "BUG", condition), 1)
 		}
 	}
-	texts["raft/planted.go"] = fmt.Sprintf("package raft\n\nimport \"os\"\n\nvar Planted = os.Getenv(%q)\n", plantedVariable)
+	for _, pkg := range []string{"raft", "client"} { // not every file of the client imports raft
+		texts[pkg+"/planted.go"] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar Planted = os.Getenv(%q)\n", pkg, plantedVariable)
+	}
 	replace := map[string]string{}
 	for file, text := range texts {
 		to := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
@@ -201,7 +203,7 @@ func plantAll(t *testing.T, bugs []planted) string {
 func buildWith(t *testing.T, overlay, pkg string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "planted.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay="+overlay, "-o", binary, pkg)
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags=synctests", "-overlay="+overlay, "-o", binary, pkg)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build with planted bugs: %v\n%s", err, out)
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -56,23 +57,29 @@ var wholeBugs = []planted{
 	},
 }
 
-// TestBugsOfWholeMembersAreFound plants bugs in the server and expects TestWorlds of quorum/server to find each. The number
-// of seeds varies between runs, because those members use goroutines.
+// TestBugsOfWholeMembersAreFound plants bugs in the server and the client, and expects TestWorlds of quorum/server to find each.
+// The number of seeds varies between runs, because those members use goroutines.
 func TestBugsOfWholeMembersAreFound(t *testing.T) {
 	needs(t, flagBugs, "make sim-bugs")
-	binary := buildWith(t, plantAll(t, wholeBugs), "../server")
+	binary := buildWith(t, plantAll(t, slices.Concat(wholeBugs, clientBugs)), "../server")
 	for _, b := range wholeBugs {
-		t.Run(b.name, func(t *testing.T) {
-			complaint := regexp.MustCompile("WRONG: .*(" + strings.Join(b.finds, "|") + ").*")
-			for seed := 1; seed <= b.within; seed++ {
-				world := exec.CommandContext(t.Context(), binary, "-test.run=^TestWorlds$", fmt.Sprint("-seed=", seed))
-				world.Env = append(os.Environ(), plantedVariable+"="+b.name)
-				if out, _ := world.Output(); complaint.Match(out) {
-					t.Logf("found with %d seeds: %.200s", seed, complaint.Find(out))
-					return
-				}
-			}
-			t.Errorf("not found with %d seeds", b.within)
-		})
+		t.Run("neighbors/"+b.name, func(t *testing.T) { findInWorlds(t, binary, "neighbors", b) })
 	}
+	for _, b := range clientBugs {
+		t.Run("clients/"+b.name, func(t *testing.T) { findInWorlds(t, binary, "clients", b) })
+	}
+}
+
+// findInWorlds runs one kind of world with a bug, until a seed finds it.
+func findInWorlds(t *testing.T, binary, kind string, b planted) {
+	complaint := regexp.MustCompile("WRONG: .*(" + strings.Join(b.finds, "|") + ").*")
+	for seed := 1; seed <= b.within; seed++ {
+		world := exec.CommandContext(t.Context(), binary, "-test.run=^TestWorlds$/"+kind, fmt.Sprint("-seed=", seed))
+		world.Env = append(os.Environ(), plantedVariable+"="+b.name)
+		if out, _ := world.Output(); complaint.Match(out) {
+			t.Logf("found with %d seeds: %.200s", seed, complaint.Find(out))
+			return
+		}
+	}
+	t.Errorf("not found with %d seeds", b.within)
 }

@@ -1,0 +1,74 @@
+package sim
+
+// clientBugs are bugs of package client. Their finds are parts of the failure messages of TestWorlds. The client's goroutines
+// and timers are random, so each limit is many times the usual number of seeds.
+var clientBugs = []planted{
+	// A Table publishes only states that the log had, and never goes back.
+	{
+		name: "a table keeps a key whose tombstone it has missed", within: 100, finds: []string{"published a state that the log did not have"},
+		edits: []edit{{"client/table_load.go", "if got.gap && l.mayHaveMissedTombstone(got) {", "if !BUG && got.gap && l.mayHaveMissedTombstone(got) {"}},
+	},
+	{
+		name: "a table publishes in the middle of a snapshot", within: 100, finds: []string{"published a state that the log did not have"},
+		edits: []edit{{
+			"client/table_load.go", "	if l.goal.Reached(position.offset) {", "	if l.goal.Reached(position.offset) || BUG {",
+		}},
+	},
+	{
+		name: "a table loads again after a failure, and accepts an older state", within: 100, finds: []string{"went back"},
+		edits: []edit{
+			{"client/table_load.go", "	l.epoch = l.reader.position.epoch\n", "	if BUG && got.retried && !l.loading {\n		l.working = nil\n		return nil\n	}\n	l.epoch = l.reader.position.epoch\n"},
+			{"client/table_load.go", "		l.startLoad(end.offset)\n", "		if BUG && l.published() {\n			end.offset = 0\n		}\n		l.startLoad(end.offset)\n"},
+		},
+	},
+	{
+		name: "a watch yields half a transaction", within: 20, finds: []string{"yielded a state that the log did not have"},
+		edits: []edit{{"client/table_load.go", "Entry: packed.unpack(), More: true}", "Entry: packed.unpack(), More: !BUG}"}},
+	},
+	{
+		name: "a watch skips values without saying so", within: 100, finds: []string{"reported no skip"},
+		edits: []edit{{"client/table_load.go", "(w.skipped || l.compacted) {", "(w.skipped || (l.compacted && !BUG)) {"}},
+	},
+
+	// The calls are linearizable, and an acknowledged append is in the log once.
+	{
+		name: "Sync does not wait for the records", within: 20, finds: []string{"Sync.* is not linearizable"},
+		edits: []edit{{"client/table.go", "if reached, err := t.reach(ctx, end); reached || err != nil {", "if BUG {\n			return nil\n		}\n		if reached, err := t.reach(ctx, end); reached || err != nil {"}},
+	},
+	{
+		name: "a transaction does not guard the keys that it only reads", within: 40, finds: []string{"reads another key.* is not linearizable"},
+		edits: []edit{{"client/table_write.go", "!written && tx.dependsOn(key) {", "!written && !BUG && tx.dependsOn(key) {"}},
+	},
+	{
+		name: "a retry gets a new producer id", within: 60, finds: []string{"in the log more than once"},
+		edits: []edit{{"client/writer.go", "	if w.producer.id < 0 {", "	if w.producer.id < 0 || (BUG && w.uncertain) {"}},
+	},
+	{
+		name: "a write with an unknown outcome reports that it has failed", within: 40, finds: []string{"its error promises"},
+		edits: []edit{{"client/writer.go", "	case w.uncertain:\n", "	case w.uncertain && BUG:\n		return at, err\n	case w.uncertain:\n"}},
+	},
+
+	// After the faults, every reader is current and every Table has its standby.
+	{
+		name: "a table that does not write stays in its first epoch", within: 40, finds: []string{"has a table that is not current"},
+		edits: []edit{{
+			"client/reader_route.go", "			r.position.cluster, r.position.epoch = t.cluster, t.epoch\n",
+			"			if BUG && r.ofTable && r.served && r.wanted.Load() == 0 {\n				return errEpochUnconfirmed\n			}\n" +
+				"			r.position.cluster, r.position.epoch = t.cluster, t.epoch\n",
+		}},
+	},
+	{
+		name: "a client takes the restart of its standby's member for an eviction", within: 40, finds: []string{"has no standby"},
+		edits: []edit{{"client/standby.go", "	if gotData {", "	if gotData || BUG {"}},
+	},
+
+	// Close leaves no connection and no goroutine.
+	{
+		name: "Close keeps the idle connections", within: 20, finds: []string{"these connections are left"},
+		edits: []edit{{"client/session.go", "		m.closeIdle()\n", "		if !BUG {\n			m.closeIdle()\n		}\n"}},
+	},
+	{
+		name: "Close does not end the search for the leader", within: 60, finds: []string{"these goroutines are left"},
+		edits: []edit{{"client/lookup.go", "	case <-s.life.Done():\n", "	case <-s.life.Done():\n		if BUG {\n			time.Sleep(limit)\n		}\n"}},
+	},
+}
