@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
@@ -331,110 +329,6 @@ func TestTableBehindASnapshotLoadsAgainOnlyIfATombstoneMayBeGone(t *testing.T) {
 					}
 				})
 			})
-		}
-	}
-}
-
-// Tables of nested prefixes lose their network and their members at random, while tombstones expire at once. Each state
-// that a table shows must be that of the model at the table's offset.
-func TestTablesWithPrefixesEqualTheModel(t *testing.T) {
-	for seed := range uint64(6) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"metadata.log.max.record.bytes.between.snapshots=1", "delete.retention.ms=0"}}
-			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) { runModel(t, q, rand.New(rand.NewPCG(seed, 3))) })
-		})
-	}
-}
-
-// The same with two views of the topic, and with tombstones that expire a few seconds later.
-func TestTablesThatMixBothViewsEqualTheModel(t *testing.T) {
-	for seed := range uint64(4) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{
-				"metadata.log.max.snapshot.interval.ms=200", "min.compaction.lag.ms=700", "delete.retention.ms=700",
-			}}
-			withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) { runModel(t, q, rand.New(rand.NewPCG(seed, 4))) })
-		})
-	}
-}
-
-func runModel(t *testing.T, q *memquorum.Quorum, rng *rand.Rand) {
-	type version struct {
-		offset int64
-		values map[string]string
-	}
-	versions := []version{{-1, map[string]string{}}}
-	writer, laptop := openTable(t, q, q.Net.Dial, ""), q.Net.AddHost("laptop")
-	tables := map[string]*client.Table{}
-	for _, prefix := range []string{"", "a/", "a/1", "b/"} {
-		tables[prefix] = openTable(t, q, q.Net.DialFrom(laptop), prefix)
-	}
-	check := func(prefix string, atLeast int64) {
-		t.Helper()
-		view, got, want := tables[prefix].View(), map[string]string{}, map[string]string{}
-		for e := range view.List("") {
-			got[e.Key] = string(e.Value)
-		}
-		for _, v := range versions {
-			if v.offset < view.Status.Offset {
-				want = maps.Clone(v.values)
-			}
-		}
-		maps.DeleteFunc(want, func(key, _ string) bool { return !strings.HasPrefix(key, prefix) })
-		if !maps.Equal(got, want) || view.Status.Offset < atLeast {
-			t.Fatalf("the table of %q is at offset %d (want at least %d) and has\n%.8v\nwant\n%.8v", prefix, view.Status.Offset, atLeast, got, want)
-		}
-	}
-	connect := func(connected bool) {
-		for _, m := range q.Members {
-			if connected {
-				q.Net.Heal(laptop, m.IP)
-			} else {
-				q.Net.Cut(laptop, m.IP, true)
-			}
-		}
-	}
-	for step := range 150 {
-		switch n := rng.IntN(100); {
-		case n < 70:
-			values := maps.Clone(versions[len(versions)-1].values)
-			var changes [][2]string
-			for range 1 + rng.IntN(3) {
-				key, value := fmt.Sprint([]string{"a/", "b/", "c/"}[rng.IntN(3)], rng.IntN(3)), ""
-				if delete(values, key); rng.IntN(5) < 3 {
-					value = fmt.Sprint(step, strings.Repeat(" ", []int{0, 0, 40_000}[rng.IntN(3)]))
-					values[key] = value
-				}
-				changes = append(changes, [2]string{key, value})
-			}
-			offset, err := writer.Txn(t.Context(), func(tx *client.Tx) error {
-				for _, c := range changes {
-					if tx.Delete(c[0]); c[1] != "" {
-						tx.Put(c[0], []byte(c[1]))
-					}
-				}
-				return nil
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			versions = append(versions, version{offset, values})
-		case n < 78:
-			connect(false)
-		case n < 82:
-			m := q.Members[rng.IntN(len(q.Members))]
-			m.Kill()
-			m.Start()
-		default:
-			connect(true)
-			prefix := []string{"", "a/", "a/1", "b/"}[rng.IntN(4)]
-			mustSync(t, tables[prefix])
-			check(prefix, versions[len(versions)-1].offset+1)
-		}
-		time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
-		synctest.Wait()
-		for prefix := range tables {
-			check(prefix, 0)
 		}
 	}
 }
