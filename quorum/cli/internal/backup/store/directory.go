@@ -145,10 +145,12 @@ func (d *directory) Delete(_ context.Context, name string) error {
 		return err
 	}
 	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
-		// Remove would take a link away although its target has other objects.
 		folder := path.Join(d.root, dir)
-		if info, err := d.fs.Stat(folder); err != nil || info.Link || d.fs.Remove(folder) != nil {
-			return nil //nolint:nilerr // the directory is not empty, or another deletion has removed it
+		if info, _ := d.fs.Stat(folder); info.Link {
+			return nil // Remove would delete the link although its target has other objects
+		}
+		if d.fs.Remove(folder) != nil {
+			return nil //nolint:nilerr // the directory is not empty
 		}
 	}
 	return nil
