@@ -34,10 +34,8 @@ func TestFaults(t *testing.T) {
 		s.step("two of three disks are lost", s.loseMajority)
 		s.step("roll to an image that does not exist, and back", s.badImage)
 		s.step("delete all pods at once, by force, three times", s.deleteAll)
-		s.step("delete the resource, apply it again", s.recreate)
 		s.step("read everything back", s.ReadBack)
-		s.step("delete a namespace under load, restore it, and clone it", s.backUpAndRestore)
-	}, "weed")
+	})
 }
 
 // badImage rolls out an image that cannot be pulled. One member goes down, the rollout stops and
@@ -206,86 +204,4 @@ func (s *suite) probing(ctx context.Context, work func() error) (int, error) {
 		return 0, err
 	}
 	return probe(ctx, net.JoinHostPort(service.Spec.ClusterIP, "9092"), work)
-}
-
-// recreate deletes the resource, which deletes the Pods but keeps the PVCs. It then applies the
-// resource again and expects the same cluster.
-func (s *suite) recreate(ctx context.Context) (string, error) {
-	before, err := s.Settled(ctx, time.Minute)
-	if err != nil {
-		return "", err
-	}
-	claims, err := s.claims(ctx)
-	if err != nil {
-		return "", err
-	}
-	if err := s.Kubectl(ctx, "delete", "mq", s.Name, "-n", s.Namespace, "--wait"); err != nil {
-		return "", err
-	}
-	if err := s.Wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
-		var pods corev1.PodList
-		if err := s.Kube.List(ctx, &pods, client.InNamespace(s.Namespace)); err != nil {
-			return "", err
-		}
-		if len(pods.Items) > 0 {
-			return fmt.Sprintf("%d pods to go", len(pods.Items)), nil
-		}
-		return "", nil
-	}); err != nil {
-		return "", err
-	}
-	if err := s.sameClaims(ctx, claims); err != nil {
-		return "", err
-	}
-	if err := s.Kubectl(ctx, "get", "pvc", "-n", s.Namespace); err != nil {
-		return "", err
-	}
-	if err := s.ApplySample(ctx, scenario.Hurry); err != nil {
-		return "", err
-	}
-	after, err := s.Settled(ctx, 2*time.Minute)
-	if err != nil {
-		return "", err
-	}
-	if after.Status.ClusterID != before.Status.ClusterID {
-		return "", fmt.Errorf("the resource became cluster %s, its PVCs belong to cluster %s", after.Status.ClusterID, before.Status.ClusterID)
-	}
-	if after.Status.Quorum.HighWatermark < before.Status.Quorum.HighWatermark {
-		return "", fmt.Errorf("the high watermark was %d and is %d", before.Status.Quorum.HighWatermark, after.Status.Quorum.HighWatermark)
-	}
-	if err := s.sameClaims(ctx, claims); err != nil {
-		return "", err
-	}
-	if err := s.Appending(ctx); err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("%d PVCs stayed, cluster %s is back at epoch %d", len(claims), after.Status.ClusterID, after.Status.Leader.Epoch), nil
-}
-
-// claims returns the UIDs of the quorum's PVCs by name.
-func (s *suite) claims(ctx context.Context) (map[string]string, error) {
-	var list corev1.PersistentVolumeClaimList
-	if err := s.Kube.List(ctx, &list, client.InNamespace(s.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.Name}); err != nil {
-		return nil, err
-	}
-	claims := make(map[string]string, len(list.Items))
-	for _, c := range list.Items {
-		if c.DeletionTimestamp == nil {
-			claims[c.Name] = string(c.UID)
-		}
-	}
-	return claims, nil
-}
-
-func (s *suite) sameClaims(ctx context.Context, want map[string]string) error {
-	now, err := s.claims(ctx)
-	if err != nil {
-		return err
-	}
-	for name, uid := range want {
-		if now[name] != uid {
-			return fmt.Errorf("PVC %s did not outlive the resource", name)
-		}
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ package e2e
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,7 @@ func TestPageRepairsRestoreEveryKey(t *testing.T) {
 		return
 	}
 
-	standalone := scriptsBelow(t, "standalone.md", "Go back in time")[1:] // the first makes the mistake
+	standalone := standaloneRepair(t)[1:] // the first makes the mistake
 	kubernetes := scriptsBelow(t, "backup.md", "Repair a prefix from the clone")
 	for name, row := range map[string]struct {
 		steps                  []string // only the last may write
@@ -132,7 +133,7 @@ quorum backup run /mnt/backups/orders --interval 1s --bootstrap-controller 127.0
 until quorum restore /mnt/backups/orders --dry-run; do sleep 0.5; done
 `)
 
-	output := term.paste(t, strings.Join(scriptsBelow(t, "standalone.md", "Go back in time"), ""))
+	output := term.paste(t, strings.Join(standaloneRepair(t), ""))
 	if !strings.Contains(output, "Another quorum") {
 		t.Errorf("the steps do not name the cause:\n%s", output)
 	}
@@ -154,6 +155,19 @@ func TestPageCounterWithANewline(t *testing.T) {
 	if got := term.paste(t, "quorum get counter\n"); got != "8\n" {
 		t.Errorf("the counter is %q, want 8", got)
 	}
+}
+
+// standaloneRepair returns the steps without Kubernetes, up to the one that writes the repair.
+func standaloneRepair(t *testing.T) []string {
+	t.Helper()
+	own := scriptsBelow(t, "standalone.md", "Go back in time")
+	return slices.Concat(own[:len(own)-1], sharedRepair(t)) // the last reads the rehearsal's key
+}
+
+// sharedRepair returns the steps of backup.md to which standalone.md refers.
+func sharedRepair(t *testing.T) []string {
+	t.Helper()
+	return scriptsBelow(t, "backup.md", "Repair a prefix from the clone")[1:]
 }
 
 // scriptsBelow returns the sh blocks between a heading of a page and the next one.

@@ -261,6 +261,12 @@ func (s *site) follow(b block) {
 	for _, name := range names {
 		s.printed[name] = s.terminals[name].follow(s.t, b)
 	}
+
+	if strings.Contains(b.script, "live()") { // the page then refers to backup.md
+		s.terminals["workstation"].follow(s.t, block{
+			script: strings.Join(sharedRepair(s.t), ""), output: "< app/greeting\tmistake\n> app/greeting\thello\n",
+		})
+	}
 }
 
 // wantAnonymousRead reads the page's key without credentials.
