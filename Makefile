@@ -341,7 +341,7 @@ soak: ## Overwrite the same keys in a default quorum until TIMES=100 times its v
 RUNS ?= 10
 .PHONY: e2e
 e2e: ## Run all end-to-end tests of the release tier (root)
-	@$(MAKE) --no-print-directory e2e-processes e2e-pods e2e-upgrade e2e-install tutorial
+	@$(MAKE) --no-print-directory e2e-processes e2e-pods e2e-upgrade e2e-install tutorial procedures
 
 .PHONY: e2e-processes
 e2e-processes: ## Test real processes with kills, freezes, full disks and slow links, and run the pages without Kubernetes (root)
@@ -364,6 +364,15 @@ tutorial: ## Run the commands of docs/tutorial.md on a new cluster, and compare 
 	@hack/localkube/down
 	go test -tags=e2e -c -o dist/tutorial/test ./hack/tutorial
 	hack/tutorial/shell env -C hack/tutorial ../../dist/tutorial/test -test.v -test.run '^TestTutorial$$' $(if $(RECORD),-record)
+
+AT_ONCE ?= 8
+.PHONY: procedures
+procedures: ## Run the manual's procedures that delete or rescue data on a new cluster, AT_ONCE=8 at a time; RUN=Orphan selects (root)
+	@hack/localkube/down
+	go test -tags=e2e -c -o dist/tutorial/test ./hack/tutorial
+	@hack/tools/program weed >/dev/null # the cluster's network reaches no registry
+	helm=$$(hack/tools/program helm) && PATH="$(CURDIR)/dist/$(ARCH):$$PATH:$$(dirname "$$helm")" hack/tutorial/shell \
+		env -C hack/tutorial ../../dist/tutorial/test -test.v -test.parallel $(AT_ONCE) -test.run '^TestProcedures$$/($(RUN))'
 
 .PHONY: e2e-rot
 e2e-rot: ## Flip 200 bits in the files of real processes under load; each member must repair itself

@@ -11,6 +11,7 @@ jobs:
       matrix:
         include:
         - {phases: processes tutorial, root: true}
+        - {phases: procedures, root: true}
         - {phases: pods, root: true}
         - {phases: upgrade, root: true}
         - {phases: release-files, root: true}

@@ -43,12 +43,24 @@ func (s step) onlyReads() bool {
 
 // varying matches what differs from run to run: times, IDs, ages and other numbers. A ratio such as 3/3 must match, so it is
 // captured, and kept.
-var varying = regexp.MustCompile(`(\b\d+/\d+\b)|\d{4}-\d\d-\d\dT[\d:.]+Z|\b[0-9a-f]{8,}\b|\bdebugger-\w+|\d[\d.,:]*(?:[hm]\d+)*(?:ms|[hms])?`)
+var varying = regexp.MustCompile(`(\b\d+/\d+\b)|\d{4}-?\d\d-?\d\dT[\d:.]+Z|\b[0-9a-f]{8,}\b|\bdebugger-\w+|\d[\d.,:]*(?:[hm]\d+)*(?:ms|[hms])?`)
+
+var longWord = regexp.MustCompile(`[\w-]{22,}`)
+
+// withoutUUIDs hides cluster IDs and directory IDs. Unlike names of the same length, they contain capital letters.
+func withoutUUIDs(output string) string {
+	return longWord.ReplaceAllStringFunc(output, func(word string) string {
+		if len(word) == 22 && word[1:] != strings.ToLower(word[1:]) {
+			return "ID"
+		}
+		return word
+	})
+}
 
 // stable returns the lines of an output without what varies. They are sorted, because the leader's row may be anywhere in a table.
 func stable(output string) []string {
 	var lines []string
-	for line := range strings.Lines(varying.ReplaceAllString(output, "#$1")) {
+	for line := range strings.Lines(varying.ReplaceAllString(withoutUUIDs(output), "#$1")) {
 		if words := strings.Fields(line); len(words) > 0 {
 			lines = append(lines, strings.Join(words, " "))
 		}
@@ -57,11 +69,14 @@ func stable(output string) []string {
 	return lines
 }
 
-// matches reports whether got has the lines of want, and no others. A line "..." in want allows other lines.
+// matches reports whether got has the lines of want, and no others. A line "..." in want allows other lines, and
+// a line that ends with " ..." is the beginning of a longer one.
 func matches(want, got string) bool {
 	wanted, left := stable(want), stable(got)
 	for _, line := range wanted {
-		if i := slices.Index(left, line); i >= 0 {
+		beginning, shortened := strings.CutSuffix(line, " ...")
+		fits := func(other string) bool { return other == line || (shortened && strings.HasPrefix(other, beginning)) }
+		if i := slices.IndexFunc(left, fits); i >= 0 {
 			left = slices.Delete(left, i, i+1)
 		} else if line != "..." {
 			return false
@@ -85,6 +100,10 @@ func TestOnlyTheStablePartsAreCompared(t *testing.T) {
 		{want: "", got: "error\n"},
 		{want: "a\n...\n", got: "a\nb\nc\n", same: true},
 		{want: "a\n...\n", got: "b\nc\n"},
+		{want: "a b ...\n", got: "a b c\n", same: true},
+		{want: "a b ...\n", got: "a c\n"},
+		{want: "of HSov_uakSG23urn6DUMXxQ.0747f292\n", got: "of -a7r9SmJQs6zMjl8fHWnGg.55f6a7e4\n", same: true},
+		{want: "kraft-operator-manager\n", got: "kraft-operator-metrics\n"},
 		{want: "until 2026-12-29T10:00:00Z, revision 1a2b3c4d5e\n", got: "until 2027-01-02T11:12:13Z, revision abcdef0123\n", same: true},
 	} {
 		if matches(c.want, c.got) != c.same {

@@ -3,11 +3,8 @@
 package tutorial
 
 import (
-	"context"
 	"flag"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -25,7 +22,7 @@ func TestTutorial(t *testing.T) {
 	}
 	page := string(content)
 	all := steps(page)
-	sh := shell{dir: t.TempDir()}
+	sh := shell{dir: t.TempDir(), start: "../.."}
 	for i, s := range all {
 		got, err := sh.run(t.Context(), s.script)
 		for begun := time.Now(); s.onlyReads() && !matches(s.output, got) && time.Since(begun) < 20*time.Second; {
@@ -51,21 +48,4 @@ func TestTutorial(t *testing.T) {
 	if err := os.WriteFile(pagePath, []byte(page), 0o644); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// shell runs scripts as if they were pasted into one terminal: each has the variables and the directory that the last one left.
-type shell struct{ dir string }
-
-func (s shell) run(ctx context.Context, script string) (string, error) {
-	const prologue = `set -ae
-if [ -e "$0" ]; then . "$0"; cd "$PWD"; fi
-trap 'export -p >"$0"' EXIT
-`
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-	defer cancel()
-	bash := exec.CommandContext(ctx, "bash", "-c", prologue+script, filepath.Join(s.dir, "variables"))
-	bash.Dir, bash.WaitDelay = "../..", time.Second
-	bash.Env = append(os.Environ(), "TMPDIR="+s.dir, "MAKEFLAGS=", "MAKELEVEL=")
-	out, err := bash.CombinedOutput()
-	return string(out), err
 }
