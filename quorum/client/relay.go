@@ -75,7 +75,7 @@ func (r *reader) seekStart(ctx context.Context) (logOffset, error) {
 }
 
 // settleAtFirstMember gives a new reader the connection on which the session has found the leader, or one to the member where
-// another Table reads. It does nothing if that member leads, does not relay or cannot be reached.
+// another Table reads. It does nothing if that member leads, does not relay, or cannot be reached or identified.
 func (r *reader) settleAtFirstMember(ctx context.Context) error {
 	q := r.requester
 	err := q.retry(ctx, func() error {
@@ -88,7 +88,9 @@ func (r *reader) settleAtFirstMember(ctx context.Context) error {
 	}
 	if k, err := q.acquireInTime(ctx, address); err == nil {
 		q.session.identify(k)
-		if !k.first.relays || q.session.ledLast(k.address) {
+		// Without its member's address, the session could put the standby at that same member.
+		unidentified := k.first.responder == "" && !q.session.topology().lists(k.address)
+		if !k.first.relays || unidentified || q.session.ledLast(k.address) {
 			q.session.release(k)
 			return nil
 		}

@@ -634,3 +634,31 @@ func TestALateResponseOnASpareConnectionIsNoEviction(t *testing.T) {
 		s.standby(t)
 	})
 }
+
+// An observer that has not reached a leader yet does not tell its own address.
+func TestStandbyIsNotAtTheMemberThatAServiceHasChosen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, withObserver)
+		observer := q.Members[3]
+		q.Net.SetName("service", observer.IP)
+		for _, m := range q.Members {
+			m.Start()
+		}
+		table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(t.Context(), []string{"service:9092"}, client.TableOptions{KeepTrying: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+
+		time.Sleep(90 * time.Second)
+		var standbys []raft.NodeID
+		for _, m := range q.Members {
+			if _, metrics := m.Get("/metrics"); strings.Contains(metrics, "\nquorum_standby_connections 1\n") {
+				standbys = append(standbys, m.ID)
+			}
+		}
+		if len(standbys) != 1 || standbys[0] == observer.ID {
+			t.Errorf("the members %v have a standby, want one voter, because the table reads at the observer", standbys)
+		}
+	})
+}
