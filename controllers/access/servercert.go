@@ -135,7 +135,12 @@ func (r *Record) fits(f Facts, leaf *x509.Certificate) bool {
 	}
 
 	inUse, err := identity.ReadCertificates([]byte(r.Server.PEM))
-	return err == nil && !coversAny(inUse[0], own)
+	if err != nil || coversAny(inUse[0], own) {
+		return false
+	}
+
+	// The certificate in use may also be one for external hosts that are not known at present.
+	return inUse[0].Equal(leaf) || (coversAny(inUse[0], generic) && !f.ExternalPending)
 }
 
 // hosts splits the members' hosts. A generic one counts as the quorum's own if the spec lists it.

@@ -187,6 +187,18 @@ func TestAChangeOfTheAddressNeedsTheNewNamesOnlyIfTheOldOnesAreCovered(t *testin
 	}
 }
 
+func TestACertificateForPendingExternalHostsIsNotReplacedByOneForLocalhost(t *testing.T) {
+	now := time.Now()
+	for inUse, pending := range map[string]bool{"q.example.com": false, "q.example.com localhost": true} {
+		f := Facts{Now: now, ExternalPending: pending, Members: []Member{{Internal: "q-0.shop.svc", Hosts: []string{"localhost", "q-0.shop.svc"}}}}
+		r := &Record{}
+		r.Server, _, _ = parseServerCertificate(tlsSecret(inUse, now))
+		if _, staging, _ := parseServerCertificate(tlsSecret("staging localhost", now)); r.fits(f, staging) {
+			t.Errorf("it replaces the certificate for %s", inUse)
+		}
+	}
+}
+
 // runWithoutStall calls check after each tick.
 func (w *world) runWithoutStall(d time.Duration, check func()) {
 	w.Helper()
