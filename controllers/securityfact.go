@@ -20,11 +20,18 @@ func securityFact(sec *security) plan.Security {
 		MembersWaiting: !sec.planned() || slices.ContainsFunc(sec.facts.Members, waiting),
 		Plaintext:      sec.step == identity.StepPlain,
 		Pending:        securityPending(sec),
-		NewAddresses:   newAddresses(sec.plan.NewAddresses),
+		NewAddresses:   newAddresses(sec),
 	}
 }
 
-func newAddresses(p access.AddressProblem) plan.Finding {
+// newAddresses returns what the user's certificate has against a change of spec.advertisedAddress. One that
+// cannot be read blocks the change too.
+func newAddresses(sec *security) plan.Finding {
+	if sec.problem != nil && sec.facts.Spec.ServerCertificateSecretName != nil {
+		return securityPending(sec)
+	}
+
+	p := sec.plan.NewAddresses
 	if p.Message == "" {
 		return plan.Finding{}
 	}

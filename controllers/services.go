@@ -71,7 +71,7 @@ func (r *MetadataQuorumReconciler) applyMemberService(ctx context.Context, s *sc
 	_, cause, _ := strings.Cut(refused.Message, ": ")
 	refused.Message = fmt.Sprintf("%s. With spec.advertisedAddress: Service, each of the %d members needs a Service: add them to the ResourceQuota",
 		cause, len(plan.Members(s.obs)))
-	if s.obs.Services.Wanted && plan.AddressChanges(s.obs) {
+	if blocksChange := !plan.AdvertisesService(s.obs, a.NodeID); blocksChange {
 		refused.Reason, refused.Stalled = v1alpha1.ReasonAddressChangeBlocked, true
 		refused.Message += ", or remove the field. No member restarts until then"
 	}

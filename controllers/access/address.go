@@ -42,7 +42,7 @@ func (r *Record) addressProblem(f Facts) AddressProblem {
 	return AddressProblem{
 		Message: fmt.Sprintf("spec.advertisedAddress would give members names that their server certificate does not cover: "+
 			"add %s, or *.%s, to the certificate in Secret %s and keep its other names, or revert the field", names, domain, name),
-		Temporary: reason == v1alpha1.ReasonMoving || r.awaits(f, name),
+		Temporary: r.awaits(f, name) || (reason == v1alpha1.ReasonMoving && !f.ExternalPending),
 	}
 }
 

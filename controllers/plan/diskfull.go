@@ -37,7 +37,7 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 			if reason != "" || !o.caughtUp(m) {
 				return Step{}, false // the new revision has not helped this voter, or not yet
 			}
-		case runsWithFullDisk && m.id != o.View.Leader && gateClaim(o, m).Reason == "" && !m.stranded():
+		case runsWithFullDisk && m.id != o.View.Leader && gateClaim(o, m).Reason == "" && !m.stranded() && !o.keepsItsAddress(m):
 			next = &m
 		}
 	}
@@ -50,7 +50,7 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 
 // revisionUsable reports whether the wanted revision is valid and stored, and has broken no member.
 func revisionUsable(o Observation) bool {
-	return o.Revision.Invalid == "" && restartAppliesRevision(o) && !revisionFailsElsewhere(o, member{id: noNodeID})
+	return o.Revision.Invalid == "" && revisionStored(o) && !revisionFailsElsewhere(o, member{id: noNodeID})
 }
 
 // agreed reports whether the members' status is recent, and shows either a leader that a majority

@@ -263,9 +263,9 @@ func unfitToSpread(o Observation, m member) string {
 	overridden := o.olderThanRestart(m.pod) && restartRequestedInOutage(o)
 	getsAnother := !o.wantedForVoters(revisionForNewPod(o, m, false))
 	newRestart := o.olderThanRestart(m.pod) && !restartBeganWithLeader(o)
-	switch blocked := GateAddressChange(o); {
-	case changes && blocked.Reason != "":
-		return blocked.Message
+	switch {
+	case o.keepsItsAddress(m):
+		return GateAddressChange(o).Message
 	case getsAnother || (changes && revisionFailsElsewhere(o, m)):
 		return fmt.Sprintf("revision %s fails on another member%s", o.Revision.Name, tryAgain)
 	case suspectFor(o, m) && !overridden:

@@ -293,14 +293,9 @@ func (o Observation) unplacedObserver(m member) bool {
 }
 
 // overQuota reports whether m is not in the voter set and has no Pod because a ResourceQuota rejected
-// it, or because the last reconcile could not create its Service.
+// it, or its Service.
 func (o Observation) overQuota(m member) bool {
-	if m.pod != nil {
-		return false
-	}
-
-	lacksService := slices.Contains(o.Memory.WithoutPod, m.id) && o.awaitsService(m.id)
-	rejected := lacksService || slices.Contains(o.Memory.OverQuota, m.id)
+	rejected := (m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id)) || o.refusedService(m)
 	return rejected && !slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
 }
 
@@ -341,7 +336,7 @@ func (o Observation) placedAlike(id int32) bool {
 // revision.
 func (o Observation) lacksCapacity(m member) bool {
 	if m.pod == nil {
-		return o.overQuota(m) && o.placedAlike(m.id)
+		return o.refusedService(m) || (o.overQuota(m) && o.placedAlike(m.id))
 	}
 	return o.unschedulableAnyway(m.pod)
 }
@@ -382,11 +377,6 @@ func serves(o Observation, revision string) bool {
 
 // revisionStored reports whether the wanted revision is stored, so that a deleted Pod can be recreated.
 func revisionStored(o Observation) bool { return o.Revision.Stored && o.Revision.Config }
-
-// restartAppliesRevision reports whether the wanted revision is stored, and a restarted member may get it.
-func restartAppliesRevision(o Observation) bool {
-	return revisionStored(o) && GateAddressChange(o).Reason == ""
-}
 
 // accountExists reports whether the ServiceAccount exists. The API server rejects Pods without it.
 func accountExists(o Observation) bool {

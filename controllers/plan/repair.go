@@ -93,7 +93,7 @@ func (o Observation) starting(p *Pod) bool {
 // wanted revision does not spread it, and may need only a new mount of its volume.
 func mayReplaceBroken(o Observation, next member) bool {
 	spreadsFailure := o.onOldRevision(next.pod) && revisionFailsElsewhere(o, next)
-	staysOutdated := !restartAppliesRevision(o) && !o.olderThanRestart(next.pod)
+	staysOutdated := o.keepsItsAddress(next) && !o.olderThanRestart(next.pod)
 	if !revisionStored(o) || spreadsFailure || staysOutdated {
 		return false
 	}
@@ -164,7 +164,8 @@ func firstBrokenVoter(o Observation) Finding {
 		if !m.pod.existsNotTerminating() {
 			continue
 		}
-		if replaceable := restartAppliesRevision(o) && !m.mayBeExcluded() && !m.pod.Silent; replaceable && o.outdated(m.pod) {
+		replaceable := revisionStored(o) && !m.mayBeExcluded() && !m.pod.Silent && !o.keepsItsAddress(m)
+		if replaceable && o.outdated(m.pod) {
 			continue
 		}
 		lasts := m.pod.Rejected || o.outOfService(m.pod) || o.unready(m.pod) > o.stallsAfter(m.pod.Problem)

@@ -60,8 +60,8 @@ func UsesService(o Observation, nodeID int32) bool {
 	return o.service(nodeID) != nil || o.needsService(nodeID)
 }
 
-// MissingServices returns the node IDs of the members that need a Service and have none.
-func MissingServices(o Observation) []int32 {
+// missingServices returns the node IDs of the members that need a Service and have none.
+func missingServices(o Observation) []int32 {
 	if !o.Services.relevant() {
 		return nil
 	}
@@ -75,29 +75,30 @@ func MissingServices(o Observation) []int32 {
 	return ids
 }
 
-// AddressChanges reports whether a member has yet to get the kind of address that the spec asks for.
-func AddressChanges(o Observation) bool {
-	changes := func(m member) bool { return o.addressChanges(m.id) }
-	return o.Services.relevant() && slices.ContainsFunc(members(o), changes)
-}
-
 // GateAddressChange is closed while the restart of a member would give it an address at which
 // clients cannot reach or verify it. It is open once all members have their new address.
 func GateAddressChange(o Observation) Finding {
-	if !AddressChanges(o) {
+	changes := func(m member) bool { return o.addressChanges(m.id) }
+	if !o.Services.relevant() || !slices.ContainsFunc(members(o), changes) {
 		return Finding{}
 	}
 	if f := o.Security.NewAddresses; f.Reason != "" {
 		return f
 	}
 
-	if missing := MissingServices(o); o.Services.Wanted && len(missing) > 0 {
+	missing := slices.DeleteFunc(missingServices(o), func(id int32) bool { return !o.addressChanges(id) })
+	if o.Services.Wanted && len(missing) > 0 {
 		return Finding{
 			Reason:  v1alpha1.ReasonServicePending,
 			Message: "the change of spec.advertisedAddress is waiting for " + o.serviceNames(missing),
 		}
 	}
 	return Finding{}
+}
+
+// keepsItsAddress reports whether that gate keeps a restart from giving this member the wanted revision.
+func (o Observation) keepsItsAddress(m member) bool {
+	return o.addressChanges(m.id) && GateAddressChange(o).Reason != ""
 }
 
 // addressChangeBlocked reports why the rollout has not been tried.
@@ -110,7 +111,7 @@ func addressChangeBlocked(o Observation) (Step, bool) {
 
 // servicePending keeps a quorum from being Ready while clients cannot reach one of its members.
 func servicePending(o Observation) (Step, bool) {
-	missing := MissingServices(o)
+	missing := missingServices(o)
 	if len(missing) == 0 {
 		return Step{}, false
 	}
@@ -131,7 +132,7 @@ func memberServices(o Observation) []Action {
 			acts = append(acts, ApplyMemberService{NodeID: s.NodeID, UID: s.UID})
 		}
 	}
-	for _, id := range MissingServices(o) {
+	for _, id := range missingServices(o) {
 		if o.service(id) == nil {
 			acts = append(acts, ApplyMemberService{NodeID: id})
 		}
@@ -170,13 +171,18 @@ func (o Observation) mayReturn(id int32) bool {
 // awaitsService reports whether a member gets no Pod until it has its Service, because other members
 // would send clients there. A voter never waits, and neither does the new disk of one.
 func (o Observation) awaitsService(id int32) bool {
-	if !o.Services.Wanted || o.hasService(id) || o.addressChanges(id) {
+	if !o.Services.Wanted || o.hasService(id) || revisionBeforeAddressChange(o, member{id: id}) != "" {
 		return false
 	}
 
 	votes := slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == id })
 	replacesDisk := slices.ContainsFunc(o.Identity.Replacements, func(r Replacement) bool { return r.NodeID == id })
 	return !votes && !replacesDisk
+}
+
+// refusedService reports whether a member has no Pod because the last reconcile could not create its Service.
+func (o Observation) refusedService(m member) bool {
+	return m.pod == nil && slices.Contains(o.Memory.WithoutPod, m.id) && o.awaitsService(m.id)
 }
 
 // revisionBeforeAddressChange returns the revision with which a member keeps its kind of address

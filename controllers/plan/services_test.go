@@ -83,7 +83,26 @@ func TestAChangeOfTheAddressWaitsUntilItWouldWork(t *testing.T) {
 			o:      quiet(addressChange(true), withServices(allMembers...), certificateLacksNames, crashed("X", 2)),
 			reason: v1alpha1.ReasonAddressChangeBlocked, stalled: true,
 		},
-		"unless a user requests its restart": {
+		"a broken voter that has its new address gets its fix": {
+			o: quiet(addressChange(true), withServices(0, 1, 2, 1000), crashed("X", 2),
+				pods(func(p *Pod) { p.Revision = "broken" }, 2), func(o *Observation) { o.Services.Advertising = []string{"broken"} }),
+			reason: v1alpha1.ReasonReplacingBroken,
+			actions: []Action{
+				createService(1001),
+				CheckPod{NodeID: 2, Claim: "c2", Revision: newRevision},
+				DeletePod{Pod: "orders-2", UID: "u-2", NodeID: 2},
+			},
+		},
+		"a new member gets the others' kind of address": {
+			o: quiet(addressChange(true), withServices(0, 1), noPod(1001), func(o *Observation) { delete(o.Memory.PodRevisions, "c1001") }),
+
+			reason: v1alpha1.ReasonServicePending,
+			actions: []Action{
+				createService(2), createService(1000), createService(1001),
+				CreateMemberPod{NodeID: 1001, Claim: "c1001", Revision: oldRevision},
+			},
+		},
+		"a requested restart replaces a broken Pod": {
 			o: quiet(addressChange(true), withServices(allMembers...), certificateLacksNames, crashed("X", 2),
 				want(func(w *Want) { w.RestartedAt = now })),
 			reason:  v1alpha1.ReasonReplacingBroken,
@@ -127,6 +146,11 @@ func TestAMissingServiceDelaysOnlyAMemberWithoutAVote(t *testing.T) {
 		"an update goes on": {
 			o: quiet(servicesWanted, updating, withServices(0, 1, 1000, 1001)), reason: v1alpha1.ReasonReplacing,
 			actions: append([]Action{createService(2)}, evict(2)...),
+		},
+		"also if the only observer waits, and the update changes the Pods' resources": {
+			o: build(3, 1, servicesWanted, updating, withServices(0, 1, 2), noPod(1000), func(o *Observation) { o.Memory.WithoutPod = []int32{1000} }),
+
+			reason: v1alpha1.ReasonReplacing, actions: append([]Action{createService(1000)}, evict(2)...),
 		},
 		"a broken voter gets its fix beside an observer that waits": {
 			o:      quiet(servicesWanted, updating, withServices(0, 1, 2, 1000), noPod(1001), triedBefore, crashed("X", 2)),
