@@ -36,6 +36,10 @@ func TestCloseInterruptsACallThatWaitsForAMember(t *testing.T) {
 			_, err := log.AppendBatch(ctx, client.Record{Key: []byte("k")})
 			return err
 		}},
+		"Append": {call: func(ctx context.Context, _ *client.Table, log *client.Log) error {
+			_, err := log.Append(ctx, []byte("k"), nil)
+			return err
+		}},
 		"Ping":                {call: func(ctx context.Context, _ *client.Table, log *client.Log) error { return log.Ping(ctx) }},
 		"a read":              {call: read(client.ReadOptions{})},
 		"a stale read":        {call: read(client.ReadOptions{AllowStale: true})},

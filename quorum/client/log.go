@@ -185,6 +185,8 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge), hasCode(err, record.MessageTooLarge):
 			done(-1, tooLarge(r.size()))
+		case errors.Is(err, kgo.ErrClientClosed):
+			done(-1, fmt.Errorf("%w: %w", ErrClosed, err))
 		case err != nil:
 			done(-1, simplifyFor(appendingRoles, err))
 		default:
