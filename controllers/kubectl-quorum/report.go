@@ -69,8 +69,11 @@ out environment variables, arguments, annotation values, other containers' logs,
 	return cmd
 }
 
-// quorumFile is in every report.
-const quorumFile = "quorum.yaml"
+// These files are in every report.
+const (
+	quorumFile = "quorum.yaml"
+	statusFile = "status.txt"
+)
 
 // checkReplaceable fails if writing a file would destroy anything but an earlier report. In other
 // commands -f names a manifest to read, so that mistake is easy to make.
@@ -82,7 +85,10 @@ func checkReplaceable(file string) error {
 
 	if earlier, err := zip.OpenReader(file); err == nil {
 		defer earlier.Close()
-		if slices.ContainsFunc(earlier.File, func(f *zip.File) bool { return f.Name == quorumFile }) {
+		has := func(name string) bool {
+			return slices.ContainsFunc(earlier.File, func(f *zip.File) bool { return f.Name == name })
+		}
+		if has(quorumFile) && has(statusFile) {
 			return nil
 		}
 	}
@@ -101,7 +107,7 @@ type report struct {
 func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
 	fmt.Fprintln(r.progress, "reading the quorum's objects")
 	r.add(quorumFile, func() ([]byte, error) { return yaml.Marshal(visibleQuorum(mq)) })
-	r.add("status.txt", func() ([]byte, error) {
+	r.add(statusFile, func() ([]byte, error) {
 		return text(func(w io.Writer) error { return showStatus(w, mq, r.members, r.revisions(ctx, mq)) })
 	})
 	r.add("explain.txt", func() ([]byte, error) {

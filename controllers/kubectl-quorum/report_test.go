@@ -73,18 +73,23 @@ func TestReportOmitsSecretsOfBackups(t *testing.T) {
 }
 
 func TestReportReplacesOnlyAnEarlierReport(t *testing.T) {
-	zipOf := func(name string) []byte {
+	zipOf := func(names ...string) []byte {
 		var content bytes.Buffer
 		w := zip.NewWriter(&content)
-		if _, err := w.Create(name); errors.Join(err, w.Close()) != nil {
-			t.Fatal("cannot write a ZIP file")
+		for _, name := range names {
+			if _, err := w.Create(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := w.Close(); err != nil {
+			t.Fatal(err)
 		}
 		return content.Bytes()
 	}
 	dir := t.TempDir()
 	err := os.Symlink("orders.yaml", filepath.Join(dir, "link"))
 	for name, content := range map[string][]byte{
-		"orders.yaml": []byte("kind: MetadataQuorum"), "other.zip": zipOf("notes"), "report.zip": zipOf(quorumFile), "empty": nil,
+		"orders.yaml": []byte("kind: MetadataQuorum"), "other.zip": zipOf(quorumFile), "report.zip": zipOf(quorumFile, statusFile), "empty": nil,
 	} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}

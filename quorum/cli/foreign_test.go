@@ -141,7 +141,7 @@ func TestCommandsKeepTheFilesOfUsers(t *testing.T) {
 			first: "certificate @/pki --cluster-id c", line: "certificate @/pki",
 			has: []string{
 				"@/pki/member-0.old/ca.crt", "@/pki/member-0.old/member.pem", "@/pki/member-0.tar",
-				"@/pki/backup-2027/ca.key", "@/pki/backup-2027/access.properties",
+				"@/pki/backup-2027/ca.key", "@/pki/backup-2027/access.properties", "@/pki/backup-2028/access.properties",
 			},
 		},
 

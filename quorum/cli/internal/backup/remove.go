@@ -63,6 +63,9 @@ func findForeign(fsys vfs.FS, dir string) (string, error) {
 	for _, name := range names {
 		switch inner := path.Join(dir, name); {
 		case storage.IsMemberFile(name):
+			if info, err := fsys.Stat(inner); err == nil && info.Dir && !info.Link {
+				return inner, nil
+			}
 		case !storage.MayBeLogDir(name):
 			return inner, nil
 		default:

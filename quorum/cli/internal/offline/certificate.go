@@ -411,6 +411,12 @@ func (k *Keyring) isFolderOf(dirPrefix, name string) bool {
 	if _, err := strconv.ParseUint(id, 10, 31); !hasPrefix || err != nil {
 		return false
 	}
-	// The member's key may have been moved to its machine.
-	return has(server.MemberFile) || (has(accessFile) && !has(keyFile))
+	if has(server.MemberFile) {
+		return true
+	}
+
+	// The key may have been moved to its machine. A backup's access file then still differs from a copy.
+	access, err := vfs.ReadFile(k.env.FS, path.Join(k.Dir, name, accessFile))
+	fits := dirPrefix != backupDirPrefix || bytes.Equal(access, k.Access.ForBackup().Render())
+	return err == nil && fits && !has(keyFile)
 }
