@@ -135,7 +135,10 @@ func (s shell) consume() {
 	log := s.openLog()
 	var running sync.WaitGroup
 	running.Go(func() {
-		for range log.Records(s.t.Context(), client.ReadOptions{Follow: true}) {
+		for _, err := range log.Records(s.t.Context(), client.ReadOptions{Follow: true}) {
+			if err != nil && s.t.Context().Err() == nil {
+				s.t.Errorf("a consumer has failed: %v", err)
+			}
 		}
 	})
 	s.t.Cleanup(running.Wait)

@@ -94,8 +94,8 @@ func (m *member) drawStop(d dice) replica.Stop {
 }
 
 // gracefulStop stops a process that has no readers.
-func (m *member) gracefulStop(downFor time.Duration) bool {
-	return m.beginStop(replica.Stop{Timeout: stopTimeout}, downFor)
+func (m *member) gracefulStop(downFor time.Duration) {
+	m.beginStop(replica.Stop{Timeout: stopTimeout}, downFor)
 }
 
 // beginStop asks a process to stop, and restarts it some time after it has exited.
