@@ -31,6 +31,7 @@ const (
 	release080  = "c830a18d"
 	release090  = "deffcaee"
 	release0100 = "f1781825"
+	release0110 = "c0776bf6"
 )
 
 // withBuild leaves a busy machine time to compile a release. The Makefile does that first, except with FOCUS.
@@ -227,5 +228,6 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		Entry("from 0.8.0", release080, withBuild, slow),
 		Entry("from 0.9.0", release090, withBuild, slow),
 		Entry("from 0.10.0", release0100, withBuild, slow),
+		Entry("from 0.11.0", release0110, withBuild, slow),
 	)
 })

@@ -40,6 +40,7 @@ func TestFiles(t *testing.T) {
 	}
 	onPods(t, func(s *suite) {
 		b := &filesBenchmark{suite: s}
+		s.Sample = "config/samples" // the README's quorum
 		s.Eager = true
 		s.Load.Pause = 150 * time.Millisecond
 		s.step("install the operator", s.Install)

@@ -35,6 +35,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.8.0", commit: "c830a18d"},
 	{version: "0.9.0", commit: "deffcaee"},
 	{version: "0.10.0", commit: "f1781825"},
+	{version: "0.11.0", commit: "c0776bf6"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.

@@ -16,7 +16,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       initContainers:
       - name: sync
-        image: registry.example.com/kraft-operator:0.11.0
+        image: registry.example.com/kraft-operator:0.12.0
         restartPolicy: Always
         command: [/quorum, sync, routes/, /files, --require=routes.yaml, "--health=:8081", --command-config=/etc/orders/client.properties]
         # Read from a member in this zone. Kubernetes sets the label since 1.35; without it, the sidecar reads in any zone.
