@@ -31,7 +31,7 @@ var (
 	varying = regexp.MustCompile(`directory [\w-]{22}|offset \d+`)
 )
 
-// blocksOf returns the blocks of a page in docs, after a heading if that is not empty.
+// blocksOf returns the blocks of a page in docs, from a heading on if that is not empty.
 func blocksOf(t *testing.T, name, from string) []block {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join("../../docs", name))
@@ -39,7 +39,11 @@ func blocksOf(t *testing.T, name, from string) []block {
 		t.Fatal(err)
 	}
 	page := listIndent.ReplaceAllString(string(content), "")
-	_, page, _ = strings.Cut(page, from)
+	start := strings.Index(page, from)
+	if start < 0 {
+		t.Fatalf("%s has no heading %q", name, from)
+	}
+	page = page[start:]
 	var blocks []block
 	for _, at := range fencedBlock.FindAllStringSubmatchIndex(page, -1) {
 		headings := sectionHeading.FindAllStringSubmatch(page[:at[0]], -1)
