@@ -263,7 +263,7 @@ SIM = $(SELECTED) GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 sim: ## Run the simulation with SEEDS=n new seeds (also on full servers), with seeds starting at FROM=n, or with a trace for SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
 	$(if $(SEED),,$(SIM) -skip 'TestSimulation$$' -long)
-	$(if $(SEED)$(FROM),,$(SELECTED) go test -tags=$(TEST_TAGS) ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
+	$(if $(SEED)$(FROM),,$(SELECTED) go test -tags=$(TEST_TAGS) ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 100 + 1)))
 
 HOURS ?= 8
 .PHONY: sim-nightly
