@@ -23,6 +23,9 @@ var errOtherCluster = errors.New("belongs to another cluster")
 
 // admit returns an error unless the session may use the member that has sent a topology. The caller holds mu.
 func (s *session) admit(address string, t topology) error {
+	if s.lastLeader == "" {
+		return s.admitWithoutLeader(address, t.cluster)
+	}
 	if !s.isOtherCluster(t.cluster) {
 		return nil
 	}
@@ -37,6 +40,19 @@ func (s *session) admit(address string, t topology) error {
 	}
 	return fmt.Errorf("%w, %q instead of %q; the client follows a new cluster only at a bootstrap address, after %s without a leader",
 		errOtherCluster, t.cluster, s.known.cluster, wait)
+}
+
+// admitWithoutLeader is admit for a session that has never found a leader. A stale read then asks the members that a bootstrap
+// server has named, and they must belong to its cluster. The caller holds mu.
+func (s *session) admitWithoutLeader(address, cluster string) error {
+	if slices.Contains(s.bootstrap, address) {
+		s.member(address).cluster = cluster
+		return nil
+	}
+	if slices.ContainsFunc(s.bootstrap, func(server string) bool { return s.member(server).cluster == cluster }) {
+		return nil
+	}
+	return fmt.Errorf("%w, %q, than the bootstrap servers", errOtherCluster, cluster)
 }
 
 // provesLeader reports whether the topology from an address shows that its cluster has a leader. A voter forgets a silent leader,

@@ -231,3 +231,32 @@ func TestCallsResumeAfterTheLeadersNameHasLedToAFollower(t *testing.T) {
 		}
 	})
 }
+
+// A stale load also asks the members that a bootstrap server names, before the client has found any leader.
+func TestAStaleLoadIgnoresAnotherQuorumAtAMembersName(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		write(t, openTable(t, q, q.Net.Dial, ""), "owner=ours")
+		names, survivor := newStaleNames(t, q), q.Leader()
+		time.Sleep(time.Second)
+		for _, m := range q.Members {
+			if m != survivor {
+				m.Kill()
+			}
+		}
+		time.Sleep(10 * time.Second)
+
+		bootstrap := survivor.Address(config.Client)
+		names.mislead(func(address string) bool { return address != bootstrap })
+		table, err := (&client.Client{Dial: names.dial}).OpenTable(t.Context(), []string{bootstrap}, client.TableOptions{AllowStale: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+
+		time.Sleep(time.Minute)
+		wantContent(t, table, "", "owner=ours")
+		if names.reached.Load() == 0 {
+			t.Error("the client has not met the other quorum")
+		}
+	})
+}

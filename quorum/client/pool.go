@@ -14,6 +14,7 @@ const keepIdleFor = 10 * time.Second
 // member is a session's state for one address. The session's mutex guards it.
 type member struct {
 	address string
+	cluster string      // what a bootstrap server told before the session found its first leader
 	relays  bool        // as of its last Metadata response
 	idle    []*idleConn // the most recently used last
 	waiters []*waiter   // the oldest first; empty unless idle is
