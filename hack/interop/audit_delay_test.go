@@ -12,7 +12,7 @@ import (
 // guaranteedDelay is how long a reader may wait for a record after its member exits. See docs/guarantees.md.
 const guaranteedDelay = 15 * time.Second
 
-// kafkajsWithSettings has the settings of "Consumer groups" in docs/clients.md, except for requestTimeout.
+// kafkajsWithSettings has the settings of "kafkajs" in docs/clients.md, except for requestTimeout.
 var kafkajsWithSettings = library{
 	name: "kafkajs, with the settings for groups",
 	run: program{

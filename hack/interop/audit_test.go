@@ -146,7 +146,7 @@ func (p auditPlan) run(t *testing.T, binary program, libraries []library, table 
 
 	var groups []*stream
 	for _, app := range a.applications {
-		hangs := p.tls && app.name == "kafka-python 2" // see "Consumer groups" in docs/clients.md
+		hangs := p.tls && app.name == "kafka-python 2" // see "kafka-python" in docs/clients.md
 		if app.run != nil && !hangs {                  // quorum/client has no groups
 			groups = append(groups, a.newStream(app, grouped, ""))
 		}

@@ -124,15 +124,18 @@ func (s subject) configure(p program) program {
 	return append(program{"env", "CLIENT_SETTINGS=" + s.settings}, p...)
 }
 
-// documentedSettings returns the rows of the table of timeouts in docs/clients.md.
+// documentedSettings returns the row "Timeouts" of each library's section in docs/clients.md.
 func documentedSettings(t *testing.T) (all []subject) {
 	t.Helper()
-	rows := regexp.MustCompile("(?m)^\\| ([\\w-]+) \\| (`.*=.*`) \\|").FindAllStringSubmatch(readFile(t, "../../docs/clients.md"), -1)
-	for _, row := range rows {
-		all = append(all, subject{row[1], strings.NewReplacer("`", "", ",", "").Replace(row[2])})
+	timeouts := regexp.MustCompile(`(?m)^\| Timeouts \| (.*) \|$`)
+	for section := range strings.SplitSeq(readFile(t, "../../docs/clients.md"), "\n## ") {
+		name, _, _ := strings.Cut(section, "\n")
+		if row := timeouts.FindStringSubmatch(section); row != nil {
+			all = append(all, subject{client: name, settings: strings.NewReplacer("`", "", ",", "").Replace(row[1])})
+		}
 	}
 	if len(all) == 0 {
-		t.Fatal("docs/clients.md has no table of timeouts")
+		t.Fatal("docs/clients.md has no rows of timeouts")
 	}
 	return all
 }

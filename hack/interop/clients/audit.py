@@ -85,7 +85,7 @@ def librdkafka(c: Client) -> None:
 
 
 def lock_kafka_python_caches() -> None:
-    """Lets clients of kafka-python 3 share this process. See "Python" in docs/clients.md.
+    """Lets clients of kafka-python 3 share this process. See "kafka-python" in docs/clients.md.
 
     The library creates each response class and decoder on first use, without a lock. After a race,
     no client of the process can decode that type of response.
