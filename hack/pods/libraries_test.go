@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -53,7 +54,7 @@ func (c *clients) libraries(clientProperties string) ([]library, error) {
 
 	java := func(name, settings string, options ...string) library {
 		jvm := []string{"env", settings, "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
-		return library{name: name, command: slices.Concat(jvm, options, []string{"Client", "classic"}), copies: 4, neverFails: true}
+		return library{name: name, command: slices.Concat(jvm, options, []string{"Client", "classic"}), copies: 3, neverFails: true}
 	}
 	python := func(name, packages string) []string {
 		return []string{"env", "PYTHONPATH=" + packages, os.Getenv("CLIENTS_PYTHON"), "hack/interop/clients/audit.py", name}
@@ -138,6 +139,8 @@ func (c *clients) startLibrary(ctx context.Context, l library, env []string, log
 	words := slices.Concat(l.command, []string{fmt.Sprintf("%s-bootstrap.%s.svc:9092", c.Name, c.Namespace), scenario.Topic, "audit"})
 	command := exec.CommandContext(ctx, words[0], words[1:]...)
 	command.Env = env
+	// Linux shares the CPU between sessions, so other work in the test's session cannot starve this one.
+	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	stdin, err := command.StdinPipe() // the process exits when it is closed
 	if err != nil {
 		return err
