@@ -116,7 +116,8 @@ func (c *clients) measure(name string, do func(context.Context) (string, error))
 		if err != nil {
 			return "", err
 		}
-		return result, errors.Join(c.awaitOpenPDBs(ctx), c.awaitLibraries(ctx), c.awaitFleet(ctx, c.fleet, name))
+		key := strings.ReplaceAll(name, " ", "-") // the libraries print a key as one word
+		return result, errors.Join(c.awaitOpenPDBs(ctx), c.awaitLibraries(ctx), c.awaitFleet(ctx, c.fleet, key))
 	})
 
 	load, err := os.ReadFile("/proc/loadavg")
