@@ -190,8 +190,10 @@ func diagnoses(m manual) []procedure {
 		{name: "HungMember", steps: []script{
 			// The grace period keeps the liveness probe from ending the hang on a slow machine.
 			do("create_quorum 'podTemplate: {spec: {terminationGracePeriodSeconds: 600}}'", "hang_follower"),
-			m.section(page, "Troubleshooting", "kubectl quorum status"), do("want_not_printed ViewStale", "test -s orders-report-*.zip"),
-			m.section(page, "A change does not complete", "explain"), do("want_printed $HUNG", "want_not_printed ViewStale"),
+			m.section(page, "Troubleshooting", "kubectl quorum status"),
+			do("want_not_printed ViewStale", "test -s orders-report-*.zip"),
+			m.section(page, "A change does not complete", "explain"),
+			do("want_printed 'orders: MemberNotReady'", "want_printed $HUNG", "want_not_printed ViewStale"),
 			// The S3 server has port 8080.
 			m.section(page, "Troubleshooting", "port-forward").with("orders-0 8080", "$LEADER 28080:8080 >forward.log 2>&1 & FORWARD=$!"),
 			do("eventually curl --fail --silent --noproxy '*' --output /dev/null http://localhost:28080", "kill $FORWARD"),

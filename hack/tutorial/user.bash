@@ -267,7 +267,7 @@ want_no_backup() { prints '' histories; }
 count_released() { volumes orders Released | wc -l; }
 want_released_volumes() { eventually prints "$1" count_released; }
 
-# want_managed: a running operator follows changes of the spec, and is then content with the quorum.
+# want_managed: a running operator follows changes of the spec, and then has nothing left to do.
 want_managed() {
 	await_operator
 	pause
