@@ -70,6 +70,7 @@ diagnose() {
 	kubectl quorum status orders
 	kubectl get mq,mqr,pod,pvc,secret,controllerrevision
 	kubectl get events --sort-by=.lastTimestamp | tail -n 20
+	kubectl logs --namespace kraft-operator-system deployment/kraft-operator-controller-manager | grep -w "$NAMESPACE" | tail -n 40
 }
 
 # edit_manifest: merges the YAML on standard input into $MANIFEST.
