@@ -69,7 +69,7 @@ diagnose() {
 	set +e
 	kubectl quorum status orders
 	kubectl get mq,mqr,pod,pvc,secret,controllerrevision
-	kubectl get events --sort-by=.lastTimestamp | tail -n 20
+	kubectl events
 	kubectl logs --namespace kraft-operator-system deployment/kraft-operator-controller-manager | grep -w "$NAMESPACE" | tail -n 40
 }
 
