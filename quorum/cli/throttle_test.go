@@ -180,7 +180,7 @@ func newCallers(s shell) callers {
 // measure returns the median time of each operation. The writes of another client precede each call, so
 // that the throttle holds the readers, and the caller lacks a record.
 func (c callers) measure() map[string]time.Duration {
-	const calls = 5 // the first two may open connections, as a writer moves to the leader
+	const calls = 5              // the first two may open connections, as a writer moves to the leader
 	time.Sleep(10 * time.Second) // the members place the readers
 
 	medians := map[string]time.Duration{}
