@@ -163,6 +163,11 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 		return r.retryObservation(ctx, mq, err)
 	}
 	step := plan.Next(s.obs)
+	if orphaned, err := r.orphanedOnPurpose(ctx, mq, step); err != nil {
+		return retry(err)
+	} else if orphaned {
+		return ctrl.Result{RequeueAfter: conflictDelay}, nil
+	}
 	if len(step.Actions) > 0 {
 		r.quorums.update(mq, func(q *quorumState) { q.acted = r.now() })
 	} else if r.cacheHas(ctx, s) {

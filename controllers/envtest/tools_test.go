@@ -3,8 +3,10 @@ package envtest_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -17,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -133,6 +136,27 @@ var _ = Describe("Tools that delete and restore", func() {
 		writes.expectAllKept(ctx, again)
 	}, SpecTimeout(2*time.Minute))
 
+	It("may orphan the objects during a reconcile, and the operator does not take them back", func(ctx SpecContext) {
+		ns, reader := newNamespace(ctx), &beforePodList{}
+		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { reader.Reader, r.APIReader = r.APIReader, reader }))
+		mq := testQuorum(ns, "q").voters(1).create(ctx)
+		expectCurrent(ctx, mq)
+		expectSteadyState(ctx, op, mq)
+
+		pod, orphaned := membersOf(ctx, mq)["q-0"], make(chan error, 1)
+		reader.once.Store(new(func() {
+			orphaned <- errors.Join(c.Delete(ctx, mq.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationOrphan)),
+				c.Patch(ctx, &pod, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"ownerReferences":null}}`))))
+		}))
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
+		Eventually(orphaned).WithContext(ctx).Should(Receive(Succeed()))
+
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReady)).To(HaveField("Reason", v1alpha1.ReasonDeleting))
+		})
+		Expect(membersOf(ctx, mq)["q-0"].OwnerReferences).To(BeEmpty())
+	}, SpecTimeout(2*time.Minute))
+
 	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", long, func(ctx SpecContext) {
 		b := newQuorum().observers(1)
 		op, mq := b.start(ctx)
@@ -178,4 +202,19 @@ func restore(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 		Eventually(func() error { return c.Create(ctx, clone) }).WithContext(ctx).Should(Succeed())
 		Expect(runner.CopyVolume(&pvc, clone)).To(Succeed())
 	}
+}
+
+// beforePodList runs a function once, between the operator's read of a resource and that of its Pods.
+type beforePodList struct {
+	client.Reader
+	once atomic.Pointer[func()]
+}
+
+func (b *beforePodList) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	if _, ofPods := list.(*corev1.PodList); ofPods {
+		if f := b.once.Swap(nil); f != nil {
+			(*f)()
+		}
+	}
+	return b.Reader.List(ctx, list, opts...)
 }
