@@ -28,6 +28,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		manifest.Spec.Storage = &v1alpha1.StorageSpec{WhenDeleted: new(v1alpha1.Delete)}
 		manifest.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: backupLocation(ctx, ns)}
 		manifest.Spec.Restore = &v1alpha1.RestoreSpec{IfEmpty: new(v1alpha1.IfEmptyStartEmpty)}
+		manifest.Spec.AdvertisedAddress = new(v1alpha1.AdvertiseService) // as in the production example
 		mq := manifest.create(ctx)
 		first := expectCurrent(ctx, mq)
 		expectBackedUp(ctx, mq, status.BackupCurrent)
