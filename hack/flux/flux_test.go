@@ -67,9 +67,13 @@ spec: {voters: {replicas: 1}, rollout: {minReadySeconds: 0}, ` + spec + `}`))
 		t.Errorf("the wait for TLS ended while Secured has the reason %s", got)
 	}
 
-	err := apply(`security: {mode: TLS, users: [{name: ops, role: Read, passwordSecretName: absent}]}`)
+	// A missing Secret has five minutes to appear, but an invalid one stalls at once.
+	invalid := &corev1.Secret{StringData: map[string]string{"password": "has a space"}}
+	invalid.Namespace, invalid.Name = "default", "invalid"
+	must(t, c.Create(t.Context(), invalid))
+	err := apply(`security: {mode: TLS, users: [{name: ops, role: Read, passwordSecretName: invalid}]}`)
 	if err == nil || !strings.Contains(err.Error(), "failed early") {
-		t.Errorf("without the password's Secret the wait gives %v, want an early failure", err)
+		t.Errorf("with an invalid password the wait gives %v, want an early failure", err)
 	}
 
 	must(t, apply(`hibernated: true, `+withUser))
