@@ -182,7 +182,7 @@ func format(o Observation) (Step, bool) {
 	var waits []string
 	var cause string
 	var failed, lost, stuck *FormatPod
-	for _, m := range membersOf(o, initialIDs(o)) {
+	for _, m := range membersOf(&o, initialIDs(o)) {
 		fp := o.formatPod(m.id)
 		c := m.claim
 		onInitialClaim := c != nil && c.Name == m.initial.Claim && !c.Deleting

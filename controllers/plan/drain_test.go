@@ -86,7 +86,7 @@ func TestUndoingAScaleDownDoesNotOpenThePDB(t *testing.T) {
 func TestANewPVCStartsAWaitOnlyForAKnownNodeID(t *testing.T) {
 	o := quiet(dnsCached, noPod(0), noPod(1000))
 	for id, want := range map[int32]bool{0: true, 1000: true, 3: false, 1002: false} {
-		m := membersOf(o, []int32{id})[0]
+		m := membersOf(&o, []int32{id})[0]
 		m.observer, m.claim = id >= v1alpha1.FirstObserverID, &Claim{Name: "new", NodeID: id}
 		if got := o.replacesPod(m); got != want {
 			t.Errorf("drains wait for member %d: %t, want %t", id, got, want)

@@ -28,43 +28,42 @@ func members(o Observation) []member { return append(wanted(o), observerMembers(
 // voterSet returns the members of the current voter set. Majorities are counted among these only. They
 // can differ from the initial voters, and from the Pods that have a voter's node ID.
 func voterSet(o Observation) []member {
-	if o.Identity == nil {
-		return nil
-	}
-	ids := make([]int32, 0, 8)
+	return membersOf(&o, appendVoterIDs(make([]int32, 0, 8), &o))
+}
+
+// appendVoterIDs appends the node IDs of the current voter set. Like the other functions that take a pointer to the
+// Observation, it runs many times in each reconcile, and a copy would cost more than its work.
+func appendVoterIDs(ids []int32, o *Observation) []int32 {
 	switch {
+	case o.Identity == nil:
+		return ids
 	case o.View != nil && len(o.View.Voters) > 0:
-		for _, v := range o.View.Voters {
-			ids = append(ids, v.NodeID)
+		for i := range o.View.Voters {
+			ids = append(ids, o.View.Voters[i].NodeID)
 		}
+		return ids
 	case len(o.Memory.Voters) > 0: // no voter responds, so use the last known voter set
-		ids = slices.Clone(o.Memory.Voters)
-	default:
-		ids = initialIDs(o)
+		return append(ids, o.Memory.Voters...)
 	}
-	return membersOf(o, ids)
+	return append(ids, initialIDs(*o)...)
 }
 
 // wanted returns the members with a voter's node ID that should exist: those in the voter set, and
 // those that already have a PVC and are to join it. During bootstrap it also includes the initial
 // voters of the identity record.
 func wanted(o Observation) []member {
-	ids := make([]int32, 0, 16)
-	for _, m := range voterSet(o) {
-		if m.id < v1alpha1.FirstObserverID {
-			ids = append(ids, m.id)
-		}
-	}
+	ids := appendVoterIDs(make([]int32, 0, 16), &o)
+	ids = slices.DeleteFunc(ids, func(id int32) bool { return id >= v1alpha1.FirstObserverID })
 	begun := false
-	for _, c := range o.Claims {
-		if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Deleting {
+	for i := range o.Claims {
+		if c := &o.Claims[i]; c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Deleting {
 			ids, begun = append(ids, c.NodeID), true
 		}
 	}
 	if o.Identity != nil && (!o.Identity.Sealed || !begun) {
 		ids = append(ids, initialIDs(o)...)
 	}
-	return membersOf(o, ids)
+	return membersOf(&o, ids)
 }
 
 func initialIDs(o Observation) []int32 {
@@ -76,25 +75,31 @@ func initialIDs(o Observation) []int32 {
 }
 
 // membersOf returns the voter-pool members with these node IDs, sorted and without duplicates.
-func membersOf(o Observation, ids []int32) []member {
+func membersOf(o *Observation, ids []int32) []member {
 	if o.Identity == nil {
 		return nil
 	}
-	slices.Sort(ids)
-	ms := make([]member, 0, len(ids))
-	for _, id := range slices.Compact(ids) {
-		m := member{id: id, pod: podOf(o.Pods, id)}
-		if i := slices.IndexFunc(o.Identity.Voters, func(v InitialVoter) bool { return v.NodeID == id }); i >= 0 {
-			m.initial = &o.Identity.Voters[i]
+	ids = sortedSet(ids)
+	ms := make([]member, len(ids))
+	for i, id := range ids {
+		m := &ms[i]
+		m.id, m.pod = id, podOf(o.Pods, id)
+		if j := slices.IndexFunc(o.Identity.Voters, func(v InitialVoter) bool { return v.NodeID == id }); j >= 0 {
+			m.initial = &o.Identity.Voters[j]
 		}
 		m.claim = voterClaim(o.Claims, m)
-		ms = append(ms, m)
 	}
 	return ms
 }
 
+// sortedSet sorts the node IDs in place, and removes duplicates.
+func sortedSet(ids []int32) []int32 {
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 // voterClaim returns the member's initial PVC if that still exists, and otherwise its replacement.
-func voterClaim(claims []Claim, m member) *Claim {
+func voterClaim(claims []Claim, m *member) *Claim {
 	var found *Claim
 	for i := range claims {
 		c := &claims[i]

@@ -109,7 +109,7 @@ func restoring(o Observation) (Step, bool) {
 	if !Restores(o.Identity.Voters) {
 		return Step{}, false
 	}
-	m := membersOf(o, initialIDs(o))[0]
+	m := membersOf(&o, initialIDs(o))[0]
 	pod := o.formatPod(m.id)
 	claim := m.claim
 	want := o.Want.Restore

@@ -48,6 +48,8 @@ func (t tally) gateConfirmed(need int, change string) Finding {
 }
 
 // majority returns the size of a majority of the voter set.
-func majority(o Observation) int { return majorityOf(len(voterSet(o))) }
+func majority(o Observation) int {
+	return majorityOf(len(sortedSet(appendVoterIDs(make([]int32, 0, 8), &o))))
+}
 
 func majorityOf(voters int) int { return voters/2 + 1 }
