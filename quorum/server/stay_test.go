@@ -97,14 +97,16 @@ func TestAStayingLeaderDelaysNoWriteAndIsNotElectedAgain(t *testing.T) {
 		c.append(writer, keyed("before", "v"))
 		time.Sleep(time.Second)
 
+		// The stopping leader may still acknowledge the first writes, so they go on until the handoff is long over.
 		writeAfterStopOf := func(m *testMember) {
 			t.Helper()
-			began := time.Now()
 			m.Signal()
-			time.Sleep(time.Millisecond)
-			c.append(writer, keyed("after", "v"))
-			if took := time.Since(began); took > 100*time.Millisecond {
-				t.Errorf("the stop of member %d paused a write for %v", m.ID, took)
+			for signaled := time.Now(); time.Since(signaled) < 200*time.Millisecond; time.Sleep(time.Millisecond) {
+				began := time.Now()
+				c.append(writer, keyed("after", "v"))
+				if took := time.Since(began); took > 100*time.Millisecond {
+					t.Errorf("the stop of member %d paused a write for %v", m.ID, took)
+				}
 			}
 		}
 		writeAfterStopOf(old)
