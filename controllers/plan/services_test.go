@@ -228,9 +228,13 @@ func TestPlantedBugsInAddressChangesAreFound(t *testing.T) {
 	} {
 		t.Run(failure, func(t *testing.T) {
 			for seed := range uint64(500) {
-				if strings.Contains(playAddresses(seed, hide), failure) {
-					return
+				if !strings.Contains(playAddresses(seed, hide), failure) {
+					continue
 				}
+				if other := playAddresses(seed, func(*Observation) {}); other != "" {
+					t.Errorf("history %d also fails without the bug: %s", seed, other)
+				}
+				return
 			}
 			t.Error("no history finds it")
 		})
