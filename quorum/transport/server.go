@@ -175,6 +175,8 @@ var (
 
 func (s *Server) start() {
 	s.once.Do(func() {
+		s.mu.Lock() // Connections and its like may run before Serve
+		defer s.mu.Unlock()
 		s.closed = make(chan struct{})
 		s.conns = map[*Conn]struct{}{}
 		s.standbys = map[*Conn]struct{}{}

@@ -96,6 +96,17 @@ func TestAnswersKeepTheOrderOfRequests(t *testing.T) {
 	}
 }
 
+// A member can be stopped before the goroutine of a listener has run. The race detector checks this test.
+func TestConnectionsAreCountedWhileTheServerStarts(t *testing.T) {
+	s := &Server{}
+	counted := make(chan int)
+	go func() { counted <- s.Connections() + s.Standbys() }()
+	s.start()
+	if n := <-counted; n != 0 {
+		t.Errorf("a new server has %d connections", n)
+	}
+}
+
 func TestInFlightBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		requests := make(chan *Inbound, 10)
