@@ -51,7 +51,8 @@ func (s *suite) upgradeFrom(release string) {
 	dir := filepath.Join("dist", "releases", release) // its source tree, and a kustomization that installs its operator
 	hasGroups := release != "0.1.0"
 	hasBackup := hasGroups && release != "0.2.0"
-	reports := "" // the status.operatorVersion of that operator, which came with the backup
+	triesServices := release == "0.11.0" // the oldest members with which docs/versions.md allows spec.advertisedAddress
+	reports := ""                        // the status.operatorVersion of that operator, which came with the backup
 	if hasBackup {
 		reports = release
 	}
@@ -76,8 +77,18 @@ func (s *suite) upgradeFrom(release string) {
 	}
 	s.step("upgrade the operator to "+version.Number, func(ctx context.Context) (string, error) { return s.switchOperator(ctx, s.Operator, version.Number) })
 	check()
+	if triesServices {
+		s.step("the old members advertise their Services", func(ctx context.Context) (string, error) {
+			return s.changeAddress(ctx, `"Service"`, s.serviceHost)
+		})
+	}
 	s.step("upgrade the quorum", s.RollImage)
 	check()
+	if triesServices {
+		s.step("remove advertisedAddress before the downgrade", func(ctx context.Context) (string, error) {
+			return s.changeAddress(ctx, "null", s.podHost)
+		})
+	}
 	s.step("downgrade the quorum", func(ctx context.Context) (string, error) { return s.RollTo(ctx, "localhost/kraft-operator:"+release) })
 	s.step("downgrade the operator", func(ctx context.Context) (string, error) { return s.switchOperator(ctx, dir, reports) })
 	check()
