@@ -73,7 +73,7 @@ func (r restart) begin(ctx context.Context, c *cluster, f *fleet) (figures, erro
 	if err := f.start(ctx, c, r); err != nil {
 		return nil, err
 	}
-	first, err := f.awaitCurrent(ctx)
+	first, err := f.awaitCurrent(ctx, startMax)
 	if err != nil {
 		return nil, fmt.Errorf("at the start: %w", err)
 	}
@@ -111,7 +111,7 @@ func (r restart) measure(ctx context.Context, c *cluster) (figures, error) {
 		}
 		f.addCosts(result, fmt.Sprint("restarted member=", m.ID))
 	}
-	if _, err := f.awaitCurrent(ctx); err != nil {
+	if _, err := f.awaitCurrent(ctx, recoveryMax); err != nil {
 		return nil, err
 	}
 
@@ -292,15 +292,18 @@ func (f *fleet) awaitQuiet(ctx context.Context) error {
 			dialed = now()
 		}
 	}
-	_, err := f.awaitCurrent(ctx)
+	_, err := f.awaitCurrent(ctx, recoveryMax)
 	return err
 }
 
-// recoveryMax is how long a fleet may take to become current before the turn fails.
-const recoveryMax = 90 * time.Second
+// A turn fails if its fleet takes longer than this to become current.
+const (
+	startMax    = 4 * time.Minute // the TLS handshakes of 5,000 readers keep two slow cores busy for minutes
+	recoveryMax = 90 * time.Second
+)
 
 // awaitCurrent has a new mark written, and returns the time until every reader has it.
-func (f *fleet) awaitCurrent(ctx context.Context) (time.Duration, error) {
+func (f *fleet) awaitCurrent(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	f.mark = time.Now().UnixMicro()
 	for began, told := now(), now(); pause(ctx, 25*time.Millisecond); {
 		if err := f.poll(); err != nil || f.latest.Current == f.size {
@@ -310,9 +313,9 @@ func (f *fleet) awaitCurrent(ctx context.Context) (time.Duration, error) {
 			told = now()
 			fmt.Fprintf(os.Stderr, "current=%d dials=%d pause=%v\n", f.latest.Current, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
 		}
-		if now()-began > recoveryMax {
+		if now()-began > limit {
 			return 0, fmt.Errorf("%w: %d of %d readers are current after %v, with %d dials in all and a write pause of %v",
-				errTooSlow, f.latest.Current, f.size, recoveryMax, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
+				errTooSlow, f.latest.Current, f.size, limit, f.latest.Dials, f.costs.Pause.Round(time.Millisecond))
 		}
 	}
 	return 0, context.Cause(ctx)
