@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -96,7 +97,7 @@ func (tr *trial) start(t *testing.T) {
 	c.leader(-1)
 	tr.cluster, tr.progress = c, map[subject]*progress{}
 	tr.startOwnClients(t, servers)
-	programs := clients(t)
+	programs := writersAndReaders(t)
 	subjects := documentedSettings(t)
 	for name := range programs {
 		subjects = append(subjects, subject{client: name})
@@ -114,6 +115,16 @@ func (tr *trial) start(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// writersAndReaders returns the programs that play the scenarios "write" and "read".
+func writersAndReaders(t *testing.T) map[string]program {
+	t.Helper()
+	programs := clients(t)
+	if node := os.Getenv("CURRENT_NODE"); node != "" && os.Getenv("NODE_PATH") != "" {
+		programs["@platformatic/kafka"] = program{node, "clients/platformatic.js"}
+	}
+	return programs
 }
 
 func (s subject) selected() bool {
@@ -318,7 +329,7 @@ func report(t *testing.T, trials []*trial) {
 		fmt.Fprint(w, trial.title, "\t")
 	}
 	fmt.Fprintln(w, "settings")
-	programs := clients(t)
+	programs := writersAndReaders(t)
 	byName := func(a, b subject) int { return strings.Compare(a.client+a.settings, b.client+b.settings) }
 	for _, s := range slices.SortedFunc(maps.Keys(trials[0].progress), byName) {
 		fmt.Fprint(w, s.client, "\t")

@@ -108,7 +108,7 @@ def lock_kafka_python_caches() -> None:
 
 def kafka_python(c: Client) -> None:
     if c.role == "write":
-        producer = module.KafkaProducer(**pure)
+        producer = module.KafkaProducer(**pure, enable_idempotence=True)
         c.write(lambda key: producer.send(topic, key=key, value=key).get())
 
     rack = {"client_rack": c.rack} if "client_rack" in module.KafkaConsumer.DEFAULT_CONFIG else {}
