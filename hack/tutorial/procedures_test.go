@@ -81,7 +81,7 @@ func deletions(m manual) []procedure {
 		{name: "OrphanWithEarlierRevision", steps: []script{
 			do("create_quorum "+oneVoter, "save_pods", "add_earlier_revision"),
 			orphan.with("--timeout=1m", "--timeout=5s 2>&1 | grep 'timed out'"),
-			m.section(page, orphaning, "controllerrevision"), applyAgain, adopted,
+			m.section("versions.md", "Finish a deletion that keeps the members"), applyAgain, adopted,
 		}},
 	}
 }
