@@ -95,14 +95,15 @@ BenchmarkLog/writers=256/system=hashicorp 1 200 values/s
 BenchmarkLog/writers=256/system=floor 1 900 values/s
 BenchmarkLog/fanout=10/system=ours 1 30 delivery-all-ms
 BenchmarkLog/fanout=10/system=nats 1 10 delivery-all-ms
-BenchmarkLog/fanout=100/system=ours 1 40 delivery-all-ms
-BenchmarkLog/fanout=100/system=nats 1 10 delivery-all-ms
+BenchmarkLog/fanout=100/system=ours 1 40 delivery-all-ms 3000 leader-us/value
+BenchmarkLog/fanout=100/system=nats 1 10 delivery-all-ms 1000 leader-us/value
 --- FAIL: BenchmarkLog/start=1000/system=ours too slow
 BenchmarkLog/start=1000/system=etcd 1 7000 first-ms`)
-	want := `| Measurement | Our client | Best peer | quorum | Peer | Factor |
+	want := `| Measurement | Client | Best peer | quorum | Peer | Factor |
 |---|---|---|--:|--:|--:|
 | Time until 1,000 new readers are current, s | Tables | etcd | too slow | 7.0 | – |
 | Time until all of 100 readers have a write, ms | Kafka consumers | NATS | 40 | 10 | 4.0 |
+| Leader's CPU per write with 100 readers, ms | Kafka consumers | NATS | 3.0 | 1.0 | 3.0 |
 | Writes per second with 256 writers | franz-go | hashicorp/raft | 100 | 200 | 2.0 |
 `
 	if diff := cmp.Diff(want, r.behind()); diff != "" {

@@ -120,7 +120,7 @@ func (r *results) highlights() string {
 			lines = append(lines, r.withVersion(line, r.version(h.row)))
 		}
 	}
-	head := []string{"Measurement", "Our client", "quorum", "etcd", "NATS"}
+	head := []string{"Measurement", "Client", "quorum", "etcd", "NATS"}
 	return markdown(r.withVersion(head, "Version"), lines, 2)
 }
 
@@ -173,18 +173,18 @@ func (r *results) allDeficits() []deficit {
 	return all
 }
 
-// behind lists the largest deficits. It keeps only the largest of each scenario, and of each figure in a family of scenarios, so
-// that one weakness does not hide the others.
+// behind lists the largest deficits. It keeps only the largest of each figure in a family of scenarios, so that one weakness does
+// not hide the others.
 func (r *results) behind() string {
 	var lines [][]string
 	listed := map[string]bool{}
 	for _, d := range r.allDeficits() {
 		family, _, _ := strings.Cut(d.row.scenario, "=")
 		kind := family + " " + d.row.unit
-		if listed[kind] || listed[d.row.scenario] {
+		if listed[kind] {
 			continue
 		}
-		listed[kind], listed[d.row.scenario] = true, true
+		listed[kind] = true
 		factor := notMeasured
 		if !math.IsInf(d.factor, 1) {
 			factor = fmt.Sprintf("%.1f", d.factor)
@@ -192,7 +192,7 @@ func (r *results) behind() string {
 		line := []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor}
 		lines = append(lines, r.withVersion(line, r.version(d.row)))
 	}
-	head := []string{"Measurement", "Our client", "Best peer", "quorum", "Peer", "Factor"}
+	head := []string{"Measurement", "Client", "Best peer", "quorum", "Peer", "Factor"}
 	return markdown(r.withVersion(head, "Version"), lines, 3)
 }
 
