@@ -186,6 +186,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.checkPod(ctx, s, a)
 	case plan.DeleteFormatPod:
 		return r.deleteFormatPod(ctx, s, a)
+	case plan.SelectPod:
+		return r.selectPod(ctx, mq, a)
 	case plan.MarkLeaving:
 		return r.markLeaving(ctx, mq, a)
 	case plan.StopMembers:
@@ -320,7 +322,7 @@ func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan
 			request.Candidates = append(request.Candidates, status.ReplicaKey{NodeID: id})
 		}
 	}
-	s.handoffRequested = true
+	s.handoffRequested = !a.LeaderTerminating // which must not use up the one attempt of a revert
 	accepted, err := r.Admin.HandOff(ctx, leader, request)
 	var problem *status.Problem
 	switch {

@@ -24,9 +24,23 @@ func (r *MetadataQuorumReconciler) markLeaving(ctx context.Context, mq *v1alpha1
 	if a.Leaving {
 		value = `"true"`
 	}
-	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%s}}}`, a.UID, v1alpha1.LabelLeaving, value)
-	if err := r.Patch(ctx, podOf(mq, a.Pod), client.RawPatch(types.MergePatchType, patch), fieldOwner); client.IgnoreNotFound(err) != nil {
-		return fmt.Errorf("label Pod %s: %w", a.Pod, err)
+	return r.labelPod(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.LabelLeaving, value)
+}
+
+// selectPod sets or removes the label by which a member's Services select its Pod.
+func (r *MetadataQuorumReconciler) selectPod(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.SelectPod) error {
+	value := "null"
+	if a.Selected {
+		value = fmt.Sprintf(`"%d"`, a.NodeID)
+	}
+	return r.labelPod(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.LabelNodeID, value)
+}
+
+// labelPod patches one label, provided that the Pod still has this UID.
+func (r *MetadataQuorumReconciler) labelPod(ctx context.Context, pod *corev1.Pod, uid types.UID, key, jsonValue string) error {
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%s}}}`, uid, key, jsonValue)
+	if err := r.Patch(ctx, pod, client.RawPatch(types.MergePatchType, patch), fieldOwner); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("label Pod %s: %w", pod.Name, err)
 	}
 	return nil
 }

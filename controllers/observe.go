@@ -359,6 +359,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 			s.backup.live = pod
 			continue
 		}
+		deselected := resources.FillInNodeID(s.mq, pod)
 		zoneUnknown := false
 		if metav1.IsControlledBy(pod, s.mq) {
 			labels := resources.LabelsOfPod(s.mq, pod.Name)
@@ -380,6 +381,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		default:
 			fact := memberPodFact(pod, id)
 			fact.Zone, fact.ZoneUnknown = pod.Labels[corev1.LabelTopologyZone], zoneUnknown
+			fact.Deselected = deselected
 			s.obs.Pods = append(s.obs.Pods, fact)
 			if resources.MountsSecret(pod) {
 				s.mounting = append(s.mounting, id)

@@ -281,7 +281,8 @@ const (
 const (
 	// LabelQuorum is the name of the MetadataQuorum. It is on every object.
 	LabelQuorum = "kraft-operator.io/quorum"
-	// LabelNodeID is the member's node ID. It is on Pods and PVCs.
+	// LabelNodeID is the member's node ID. It is on Pods and PVCs. The operator removes it from a
+	// terminating Pod, to take that out of its member's Services.
 	LabelNodeID = "kraft-operator.io/node-id"
 	// LabelPool is voters or observers, depending on the node ID. It is on Pods and PVCs, including format
 	// Pods, because they determine the node of the member's volume.

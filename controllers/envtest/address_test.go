@@ -112,6 +112,36 @@ var _ = Describe("A Service for each member", func() {
 		expectProducerIDFromEachMember(ctx, mq)
 	}, SpecTimeout(5*time.Minute))
 
+	It("selects a terminating Pod only while that may lead", func(ctx SpecContext) {
+		b := newQuorum()
+		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
+		b.Spec.Rollout.Handoff = &v1alpha1.HandoffSpec{MaxPause: &metav1.Duration{Duration: 2 * time.Second}} // for a busy machine
+		_, mq := b.start(ctx)
+		leader := expectCurrent(ctx, mq).Status.Leader
+		key := memberPod(mq, int(leader.NodeID))
+		selectedBy := func(name string) []string { return selectedPods(ctx, mq.Namespace, name) }
+
+		By("deleting the leader's Pod, whose process gets no signal")
+		runner.IgnoreDeletion(key)
+		deletePod(ctx, mq, key.Name)
+		Eventually(selectedBy).WithContext(ctx).WithArguments(key.Name).Should(BeEmpty())
+		Expect(selectedBy("q-peers")).To(ContainElement(key.Name))
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.Rollout.LastHandoff).To(And(Not(BeNil()), HaveField("From", leader.NodeID)))
+			g.Expect(live.Status.Members).To(ContainElement(HaveField("Pod", key.Name)))
+		})
+
+		By("stopping the other voters")
+		for _, step := range []int{1, 2} {
+			other := memberPod(mq, (int(leader.NodeID)+step)%3)
+			runner.HoldDown(other, true)
+			runner.KillProcess(other)
+		}
+		Eventually(selectedBy).WithContext(ctx).WithArguments(key.Name).Should(ConsistOf(key.Name))
+
+		Expect(c.Delete(ctx, new(membersOf(ctx, mq)[key.Name]), client.GracePeriodSeconds(0))).To(Succeed())
+	}, SpecTimeout(3*time.Minute))
+
 	It("outlives a hibernation and a lost disk, and delays only a new member if it is missing", long, func(ctx SpecContext) {
 		b := newQuorum()
 		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
@@ -169,6 +199,21 @@ func memberServices(ctx context.Context, mq *v1alpha1.MetadataQuorum) map[string
 		uids[s.Name] = s.UID
 	}
 	return uids
+}
+
+// selectedPods returns the names of the Pods that a Service selects.
+func selectedPods(ctx context.Context, ns, name string) []string {
+	GinkgoHelper()
+	var service corev1.Service
+	Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: name}, &service)).To(Succeed())
+	var pods corev1.PodList
+	Expect(c.List(ctx, &pods, client.InNamespace(ns), client.MatchingLabels(service.Spec.Selector))).To(Succeed())
+
+	var names []string
+	for _, pod := range pods.Items {
+		names = append(names, pod.Name)
+	}
+	return names
 }
 
 // expectAdvertised waits until clients learn of each member by a name. The arguments of format are its Pod and namespace.

@@ -132,6 +132,9 @@ func (c *cluster) findMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum) 
 		return fmt.Errorf("list the members' Pods: %w", err)
 	}
 	c.pods = pods.Items
+	for i := range c.pods {
+		resources.FillInNodeID(mq, &c.pods[i])
+	}
 	c.members = slices.DeleteFunc(slices.Clone(c.pods), func(p corev1.Pod) bool {
 		_, member := resources.NodeID(p.Labels) // the backup's Pod has no node ID
 		return !member || p.Labels[v1alpha1.LabelFormat] != ""

@@ -289,5 +289,7 @@ type (
 		Candidates     []int32 // the voters that may take over, best first, including Target
 		MaxPause       time.Duration
 		CatchUpTimeout time.Duration
+		// LeaderTerminating is true if the handoff is no step of an update, but precedes the leader's exit.
+		LeaderTerminating bool
 	}
 )

@@ -16,6 +16,7 @@
 // references, PVC sizes and the number of observers, and creates missing Pods. It also replaces pending
 // PVCs of a corrected spec (discard.go), and records the stable image on the PVCs (image.go).
 // It closes a PDB while clients cannot reach a replaced Pod (drain.go), and maintains the members' Services (services.go).
+// A terminating Pod leaves those Services (terminating.go).
 // These actions do not depend on the rules, and never stop a running voter.
 //
 // # Rules
@@ -34,6 +35,7 @@
 //	replaceDiskFullVoter    a majority of disks is full: restart outdated followers with full disks
 //	restartWithoutLeader    the voters have run without a leader for a minute: apply a corrected spec
 //	noQuorum                no majority confirms a leader: leave running Pods and lost disks alone
+//	terminatingLeader       hand off early, so that the leader's Pod can leave its Services
 //	finishChange            make an even number of voters odd before any restart
 //	repair                  give a voter that lost its disk a new disk and directory ID
 //	shrink                  remove a surplus voter before it would be restarted
@@ -59,9 +61,10 @@
 //	unansweredExpansion     no storage driver has begun to expand a volume
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
-// open. A closed gate's message becomes the condition's message. The exceptions are handBack, which needs only a
-// confirmed leader, and the two rules that restart voters while nothing can be committed.
-// Every handoff waits for a successor that clients can reach.
+// open. A closed gate's message becomes the condition's message. The exceptions are handBack and
+// terminatingLeader, which need only a confirmed leader, and the two rules that restart voters while
+// nothing can be committed. Every handoff but that of a terminating leader waits for a successor that
+// clients can reach.
 //
 // # Findings
 //

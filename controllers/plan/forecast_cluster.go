@@ -88,6 +88,8 @@ func (c *simulation) applyToMembers(a Action) bool {
 		for _, p := range a.Pods {
 			c.deletePod(p.UID)
 		}
+	case SelectPod:
+		c.pod(a.UID).Deselected = !a.Selected
 	case MarkLeaving:
 		c.pod(a.UID).Leaving = a.Leaving
 	case PublishAddresses:

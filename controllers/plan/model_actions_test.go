@@ -293,7 +293,7 @@ func (m *model) handOff(a HandOff) {
 		m.handoff.Reason = "the target is behind"
 		return
 	}
-	if target.Revision != m.revision && len(m.voters()) <= m.wanted() {
+	if target.Revision != m.revision && len(m.voters()) <= m.wanted() && !m.pods[a.Leader].Terminating {
 		m.fail("handoff to %d, which is outdated", a.Target)
 	}
 	m.lead(a.Target)

@@ -181,9 +181,9 @@ func (m *model) cachedElsewhere(id int32) bool {
 	return m.want.DNSCacheTTL > 0 && m.podsCreated[id] > 1 && !p.Terminating && recent
 }
 
-// checkHandoff requires that clients can reach every voter that may take over.
+// checkHandoff requires that clients can reach every voter that may take over, unless the leader exits anyway.
 func (m *model) checkHandoff(s Step) {
-	if a, ok := disruption(s).(HandOff); ok && slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
+	if a, ok := disruption(s).(HandOff); ok && !m.pods[a.Leader].Terminating && slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
 		m.fail("the leader hands off before clients can reach all of %v: %s\n%s", a.Candidates, s.Message, m)
 	}
 }

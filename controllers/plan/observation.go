@@ -267,6 +267,7 @@ type Pod struct {
 	// its Secret.
 	LacksSecret bool
 	Leaving     bool // it has the label kraft-operator.io/leaving
+	Deselected  bool // it is terminating, and lacks the label that its member's Services select
 
 	Phase      corev1.PodPhase
 	Running    bool      // the member's container runs right now (not waiting, not terminated)

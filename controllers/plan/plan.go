@@ -52,6 +52,7 @@ var runningRules = []rule{
 	{check: "FullDisks", apply: replaceDiskFullVoter},
 	{check: checkLeaderless, apply: restartWithoutLeader},
 	{check: "Leader", apply: noQuorum},
+	{check: "TerminatingLeader", apply: terminatingLeader, needsLeader: true},
 	{check: "EvenSize", apply: finishChange, needsLeader: true},
 	{check: "Repair", apply: repair, needsLeader: true},
 	{check: "SurplusVoters", apply: shrink, needsLeader: true},
@@ -102,7 +103,7 @@ func Next(o Observation) Step {
 	standing := standing(o)
 	planned := firstRule(o, standing)
 	actions := slices.Concat(writeSecrets(o, planned), Retain(o), withDrainWaits(o, standing), keepParkedPods(standing, planned.Actions),
-		backupActions(o), recordImage(o))
+		backupActions(o), recordImage(o), reselectPods(o))
 	actions = withoutConflicts(o, actions)
 	found := findings{
 		rule:         planned.finding(),
@@ -124,7 +125,7 @@ func paused(o Observation) Step {
 		s.Message = "spec.paused is set, but storage.whenDeleted is Retain: the operator removes the owner references of the PVCs and Secrets"
 		s.RequeueAfter = pollBusy // Secrets are not watched
 	}
-	s.Actions = withDrainWaits(o, s.Actions)
+	s.Actions = append(withDrainWaits(o, s.Actions), reselectPods(o)...)
 	s.RequeueAfter = beforeDeadlines(o, s.RequeueAfter)
 	return s
 }
@@ -170,6 +171,7 @@ func standing(o Observation) []Action {
 		return nil
 	}
 	var acts []Action
+	acts = append(acts, deselectPods(o)...)
 	acts = append(acts, shared(o)...)
 	acts = append(acts, memberServices(o)...)
 	acts = append(acts, external(o)...)

@@ -316,9 +316,23 @@ func (h *addresses) execute(a Action) (executed bool) {
 		return true
 	case CreateMemberPod:
 		h.checkNewPod(a)
+	case SelectPod:
+		h.selectPod(a)
+		return true
 	default:
 	}
 	return false
+}
+
+func (h *addresses) selectPod(a SelectPod) {
+	p := h.pods[a.NodeID]
+	if p == nil || p.UID != a.UID {
+		return
+	}
+	if !a.Selected && (!p.Terminating || a.NodeID == h.leader) {
+		h.fail("member %d leaves its Service while clients need it\n%s", a.NodeID, h.model)
+	}
+	p.Deselected = !a.Selected
 }
 
 func (h *addresses) checkNewPod(a CreateMemberPod) {

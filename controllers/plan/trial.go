@@ -121,9 +121,13 @@ func leadsByEviction(o Observation, held, epoch int32) bool {
 	if v := o.View; epoch == 0 || v == nil || v.Leader != held || v.Epoch != epoch+1 {
 		return false
 	}
+	// Behind a Service, the operator itself requests the handoff as soon as it sees the eviction.
+	return !o.handoffRequestedIn(epoch) || o.behindService(o.Handoff.From)
+}
+
+func (o Observation) handoffRequestedIn(epoch int32) bool {
 	h := o.Handoff
-	requested := h != nil && h.Requested && h.FromEpoch == epoch
-	return !requested
+	return h != nil && h.Requested && h.FromEpoch == epoch
 }
 
 // nextEvictedEpoch returns the last epoch of this trial whose updated leader was evicted, as in a drain, or 0.
@@ -135,6 +139,9 @@ func (u Update) nextEvictedEpoch(o Observation) int32 {
 	}
 	if id == nil || !o.pod(*id).evicted() || o.onOldRevision(o.pod(*id)) {
 		return u.EvictedEpoch
+	}
+	if o.handoffRequestedIn(epoch) && (o.Handoff.Running || o.Handoff.Succeeded) {
+		return u.EvictedEpoch // a user was first, unless the eviction is already recorded
 	}
 	return epoch
 }

@@ -30,6 +30,7 @@ const (
 	unready faultKind = iota
 	down
 	fullDisk
+	ignoresDeletion
 	policy   // for this fault, podFault.pod has only a namespace
 	stranded // for this fault, podFault.pod names the PVC instead of the pod
 )
@@ -61,6 +62,10 @@ func (r *Runner) BreakImage(image string, broken bool) {
 
 // HoldUnready keeps every pod with this name unready while hold is true. Its process keeps running.
 func (r *Runner) HoldUnready(pod types.NamespacedName, hold bool) { r.faults.set(unready, pod, hold) }
+
+// IgnoreDeletion keeps every pod with this name running while it is terminating, as under a dead
+// kubelet. Only a forced deletion ends it.
+func (r *Runner) IgnoreDeletion(pod types.NamespacedName) { r.faults.set(ignoresDeletion, pod, true) }
 
 // HoldDown keeps the containers of every pod with this name from starting while hold is true, as in a
 // crash loop. Use it with KillProcess to keep a member down.

@@ -169,6 +169,7 @@ func (r *Runner) reconcilePod(ctx context.Context, req ctrl.Request) (ctrl.Resul
 	}
 	switch {
 	case obj.Labels[v1alpha1.LabelQuorum] == "": // not one of the operator's pods
+	case obj.DeletionTimestamp != nil && r.faults.has(ignoresDeletion, req.NamespacedName):
 	case obj.DeletionTimestamp != nil && (p == nil || p.stop(time.Duration(*obj.DeletionGracePeriodSeconds)*time.Second)):
 		return ctrl.Result{}, r.remove(ctx, &obj)
 	case obj.DeletionTimestamp != nil, p != nil, finished(&obj), len(obj.Spec.SchedulingGates) > 0:

@@ -73,3 +73,14 @@ func serviceOfMember(mq *v1alpha1.MetadataQuorum, m metav1.ObjectMeta, nodeID in
 	}
 	return s
 }
+
+// FillInNodeID gives the in-memory copy of a terminating member's Pod the label that the operator has
+// removed to take it out of its Services. It reports whether the label was missing.
+func FillInNodeID(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod) bool {
+	id := nodeIDIn(mq, pod.Name)
+	_, labelled := pod.Labels[v1alpha1.LabelNodeID]
+	if labelled || pod.DeletionTimestamp == nil || pod.Name != plan.PodName(mq.Name, id) {
+		return false
+	}
+	return Relabel(pod, map[string]string{v1alpha1.LabelNodeID: strconv.Itoa(int(id))})
+}
