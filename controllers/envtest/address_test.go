@@ -112,6 +112,23 @@ var _ = Describe("A Service for each member", func() {
 		expectProducerIDFromEachMember(ctx, mq)
 	}, SpecTimeout(5*time.Minute))
 
+	It("must be its own before a new quorum starts", long, func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		startOperator(ctx, ns)
+		foreign := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-0"}}
+		foreign.Spec.Ports = []corev1.ServicePort{{Port: 9092}}
+		Expect(c.Create(ctx, foreign)).To(Succeed())
+		b := testQuorum(ns, "q").voters(1)
+		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
+		mq := b.create(ctx)
+
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonNameConflict)).To(ContainSubstring("Service q-0"))
+		Consistently(membersOf).WithContext(ctx).WithArguments(mq).WithTimeout(3 * time.Second).Should(BeEmpty())
+
+		Expect(c.Delete(ctx, foreign)).To(Succeed())
+		expectCurrent(ctx, mq)
+	}, SpecTimeout(3*time.Minute))
+
 	It("selects a terminating Pod only while that may lead", func(ctx SpecContext) {
 		b := newQuorum()
 		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)

@@ -119,10 +119,15 @@ func adopt(o Observation, claims []Claim) (Step, bool) {
 	return do(v1alpha1.ReasonBootstrapping, fmt.Sprintf("adopting the PVCs of cluster %s", id.ClusterID), CreateIdentity{id})
 }
 
-// sealFormatted seals the record once all PVCs are formatted.
+// sealFormatted seals the record once all PVCs are formatted. It also waits for the voters' Services,
+// whose names another system may have. After the seal, a voter starts without its Service.
 func sealFormatted(o Observation) (Step, bool) {
 	if !allFormatted(o) {
 		return Step{}, false
+	}
+	if missing := missingServices(o); len(missing) > 0 {
+		return wait(v1alpha1.ReasonServicePending, "no member starts before the voters have their addresses; waiting for %s%s",
+			o.serviceNames(missing), harmlessRestarts(o))
 	}
 	return seal(o)
 }

@@ -164,6 +164,27 @@ func TestAMissingServiceDelaysOnlyAMemberWithoutAVote(t *testing.T) {
 	})
 }
 
+func TestANewQuorumIsSealedOnlyWithItsServices(t *testing.T) {
+	formatted := func(changes ...change) Observation {
+		o := build(1, 0, append([]change{servicesWanted, unformatted(0), noPod(0), noView}, changes...)...)
+		o.FormatPods = []FormatPod{{Name: "orders-0-format", Claim: "c0", ClaimUID: "u-c0", Revision: newRevision, Phase: "Succeeded"}}
+		return o
+	}
+	run(t, map[string]row{
+		"the Service is missing": {
+			o: formatted(unsealed), reason: v1alpha1.ReasonServicePending, actions: []Action{createService(0)},
+		},
+		"it exists": {
+			o: formatted(unsealed, withServices(0)), reason: v1alpha1.ReasonBootstrapping,
+			actions: []Action{SealIdentity{UID: "u-identity", Voters: formatted().Identity.Voters}},
+		},
+		"a quorum on retained PVCs does not wait": {
+			o: build(1, 0, servicesWanted, noPod(0), noView), reason: v1alpha1.ReasonNoLeader,
+			actions: []Action{createService(0), CreateMemberPod{NodeID: 0, Claim: "c0", Revision: newRevision}},
+		},
+	})
+}
+
 func TestTheNewDiskOfAVoterDoesNotWaitForItsService(t *testing.T) {
 	o := quiet(servicesWanted)
 	o.Identity.Replacements = []Replacement{{NodeID: 3}}
