@@ -118,6 +118,7 @@ func (s *scope) planSecurity() (err error) {
 			m.Before040 = !access.Since040(s.answers[at])
 		}
 	}
+	sec.facts.WantsServices = s.obs.Services.Wanted
 	sec.facts.ExternalPending = s.obs.External.Pending != ""
 	if s.obs.View != nil {
 		for _, v := range s.obs.View.Voters {

@@ -19,7 +19,7 @@ func securityFact(sec *security) plan.Security {
 		WritesDue:      len(sec.plan.Writes) > 0 || sec.problem != nil,
 		MembersWaiting: !sec.planned() || slices.ContainsFunc(sec.facts.Members, waiting),
 		Plaintext:      sec.step == identity.StepPlain,
-		Pending:        securityPending(sec),
+		Pending:        withUncoveredVoters(securityPending(sec), sec.plan.VoterAddresses),
 		NewAddresses:   newAddresses(sec),
 	}
 }
@@ -36,6 +36,14 @@ func newAddresses(sec *security) plan.Finding {
 		return plan.Finding{}
 	}
 	return plan.Finding{Reason: v1alpha1.ReasonAddressChangeBlocked, Message: p.Message, Stalled: !p.Temporary, Ends: plan.EndsByOwnTimeout}
+}
+
+// withUncoveredVoters reports the voters that the user's certificate lacks, unless there is another stall.
+func withUncoveredVoters(pending plan.Finding, voters access.AddressProblem) plan.Finding {
+	if pending.Stalled || voters.Message == "" {
+		return pending
+	}
+	return plan.Finding{Reason: v1alpha1.ReasonCertificateIncomplete, Message: voters.Message, Stalled: !voters.Temporary}
 }
 
 // securityPending translates the reason of the condition Secured into what it means for Ready. An

@@ -221,6 +221,7 @@ const (
 	// ReasonImageTooOld: a member's image does not support TLS, or another security setting of the spec.
 	ReasonImageTooOld = "ImageTooOld"
 	// ReasonCertificateIncomplete: the server certificate is in use, but does not cover every member.
+	// If it lacks the Service that a voter advertises, this is also the reason of Ready and Stalled.
 	ReasonCertificateIncomplete = "CertificateIncomplete"
 	// ReasonCertificateExpired: a member presents an expired certificate.
 	ReasonCertificateExpired = "CertificateExpired"

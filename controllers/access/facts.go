@@ -33,6 +33,7 @@ type Facts struct {
 	Passwords map[string]Password // the content of each passwordSecretName, by user
 
 	ServerSecret    map[string][]byte // the content of serverCertificateSecretName; nil if there is none
+	WantsServices   bool              // spec.advertisedAddress is Service
 	ExternalPending bool              // Member.Hosts may still lack external addresses
 }
 

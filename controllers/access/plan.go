@@ -23,7 +23,8 @@ type Plan struct {
 	Unknown bool
 	Overdue bool // a running member has not loaded its new files in time
 
-	NewAddresses AddressProblem
+	NewAddresses   AddressProblem // after a change of spec.advertisedAddress
+	VoterAddresses AddressProblem // at present
 }
 
 // Write creates, updates or deletes a Secret.
@@ -63,6 +64,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 	p := r.report(f, s)
 	p.Overdue = len(s.late) > 0
 	p.NewAddresses = r.addressProblem(f)
+	p.VoterAddresses = r.uncoveredVoters(f)
 	if moved, err := r.advance(f, s); err != nil {
 		return Plan{}, err
 	} else if moved {

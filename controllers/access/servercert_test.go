@@ -187,6 +187,43 @@ func TestAChangeOfTheAddressNeedsTheNewNamesOnlyIfTheOldOnesAreCovered(t *testin
 	}
 }
 
+func TestAnUncoveredVoterIsReportedIfClientsBootstrapWithTheCertificate(t *testing.T) {
+	const bootstrap = "q-bootstrap.shop.svc "
+	now := time.Now()
+	for name, c := range map[string]struct {
+		hosts  string
+		change func(*Facts)
+		want   string
+	}{
+		"a voter is missing":      {hosts: bootstrap + "q-0.shop.svc", want: "add q-2.shop.svc, or *.shop.svc,"},
+		"spare names are missing": {hosts: bootstrap, want: "also add q-1.shop.svc and q-1001.shop.svc,"},
+		"one of them is missing":  {hosts: bootstrap + "q-1.shop.svc", want: "also add q-1001.shop.svc,"},
+		"an observer is missing":  {hosts: bootstrap + "q-0.shop.svc q-2.shop.svc"},
+		"a wildcard":              {hosts: "*.shop.svc"},
+		"only external names":     {hosts: "q.example.com"},
+		"members advertise Pods":  {hosts: bootstrap, change: func(f *Facts) { f.WantsServices = false }},
+		"clients use plaintext":   {hosts: bootstrap, change: func(f *Facts) { f.Spec.Mode = new(v1alpha1.ModePlain) }},
+	} {
+		f := Facts{Now: now, Quorum: "q", Bootstrap: "q-bootstrap.shop.svc:9092", WantsServices: true, ServerSecret: tlsSecret(c.hosts, now)}
+		f.Spec = v1alpha1.SecuritySpec{Mode: new(v1alpha1.ModeTLS), ServerCertificateSecretName: new("company")}
+		f.Members = []Member{
+			{NodeID: 0, Internal: "q-0.shop.svc", Hosts: []string{"q-bootstrap.shop.svc", "q.example.com"}},
+			{NodeID: 2, Internal: "q-2.shop.svc"},
+			{NodeID: 1000, Internal: "q-1000.shop.svc"},
+		}
+		if c.change != nil {
+			c.change(&f)
+		}
+		r := &Record{}
+		r.updateServerCertificate(f)
+
+		got := r.uncoveredVoters(f).Message
+		if r.Server == nil || (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q; the certificate is in use: %t", name, got, c.want, r.Server != nil)
+		}
+	}
+}
+
 func TestACertificateForPendingExternalHostsIsNotReplacedByOneForLocalhost(t *testing.T) {
 	now := time.Now()
 	for inUse, pending := range map[string]bool{"q.example.com": false, "q.example.com localhost": true} {

@@ -129,6 +129,30 @@ var _ = Describe("A Service for each member", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(3*time.Minute))
 
+	It("must be in the user's certificate for the quorum to be Ready, but not for an update", long, func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		startOperator(ctx, ns)
+		issuer, err := identity.NewAuthority("company", time.Now())
+		Expect(err).NotTo(HaveOccurred())
+		host := func(name string) string { return name + "." + ns + ".svc" }
+		names := []string{host("q-bootstrap"), host("q-0"), host("q-1")}
+		issue(ctx, issuer, ns, "old", names...)
+		b := testQuorum(ns, "q").mode(v1alpha1.ModeTLS)
+		b.Spec.Security.ServerCertificateSecretName = new("old")
+		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
+		mq := b.create(ctx)
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonCertificateIncomplete)).
+			To(And(ContainSubstring("add "+host("q-2")), ContainSubstring("also add "+host("q-3"))))
+
+		change(ctx, mq, setImage(imageB))
+		Eventually(func() any { return updated(ctx, mq, imageB) }).WithContext(ctx).WithTimeout(2 * time.Minute).Should(HaveLen(3))
+
+		By("following the advice")
+		issue(ctx, issuer, ns, "new", append(names, host("q-2"))...)
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Security.ServerCertificateSecretName = new("new") })
+		expectCurrent(ctx, mq)
+	}, SpecTimeout(5*time.Minute))
+
 	It("selects a terminating Pod only while that may lead", func(ctx SpecContext) {
 		b := newQuorum()
 		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
