@@ -40,7 +40,7 @@ func (m *model) reconcile(works int) Step {
 		case m.refuses != nil && m.refuses(a):
 			results.Record(a, QuotaExceeded)
 		default:
-			if is[HandOff](a) {
+			if h, ok := a.(HandOff); ok && !h.LeaderTerminating {
 				m.memory.Update = m.memory.Update.AfterHandoffRequest()
 				m.update.handoffRequested, m.update.handedBack = true, false
 			}
