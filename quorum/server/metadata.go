@@ -70,6 +70,7 @@ func addObserversToISR(m *wire.MetadataResponse, voters raft.VoterSet) {
 func (s *server) metadataFor(r *request) *wire.MetadataResponse {
 	v := s.viewForMetadata()
 	m := metadata(v)
+	m.TellsID = r.isOwnClient()
 	m.Relays = r.isOwnClient() && s.relays()
 	if !r.isOwnClient() { // quorum/client takes the ISR for the voters, and probes them all during a failover
 		addObserversToISR(m, v.Voters)

@@ -47,6 +47,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		fetch.OfTable, fetch.Awaited = true, table.Eager
 		fetch.Unplaced, fetch.LargeLoad = table.Unplaced, v.DataBytes > largeLoad
 		fetch.Stays, fetch.Standby, fetch.HasStandby = table.Stay, table.Standby, table.HasStandby
+		fetch.DefersMove = table.DeferMove
 	}
 	// For a few seconds after an election, only the leader has a pool.
 	onlyLeaderCanPlace := fetch.Unplaced && fetch.LargeLoad && v.Role == raft.Follower && !s.readers.HasPool()

@@ -181,8 +181,12 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.ClusterID, resp.ControllerID = &c.ClusterID, int32(m.Controller)
 	resp.AuthorizedOperations = onCluster.authorized(r.Sender, r.clusterOperations && m.Error != TopicAuthorization)
-	if m.Relays && c.Self != nil {
+	switch {
+	case c.Self == nil:
+	case m.Relays:
 		setRelay(resp, c.Self.Key.ID)
+	case m.TellsID:
+		setResponder(resp, c.Self.Key.ID)
 	}
 	if m.Standby {
 		setTag(&resp.UnknownTags, nil)

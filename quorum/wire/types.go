@@ -287,6 +287,7 @@ type (
 		InSync     []raft.NodeID
 		Standby    bool // the member keeps the connection as a standby
 		Relays     bool // the member relays requests for the end of the log
+		TellsID    bool // the response has the member's own node ID
 	}
 
 	// InitProducerIDRequest asks for a producer id for an idempotent producer.

@@ -97,6 +97,9 @@ type Fetch struct {
 	// Stays is set while a Table connects to the target of its last redirect, or after that has failed. It is then moved only
 	// if this member is full or lags.
 	Stays bool
+	// DefersMove is set while a Table avoids optional connections, because its login was slow. It
+	// is then moved only if this member is full, lags or stops.
+	DefersMove bool
 	// Standby is the member to which a Table has a standby connection, if HasStandby is set.
 	Standby    raft.NodeID
 	HasStandby bool
@@ -211,7 +214,7 @@ func (b *Balancer) setLeaving(r *reader, leaving bool) {
 func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	here, inPool := b.pool.find(b.self)
 	mustLeave := b.isFull(r) || b.mustYield(r) || !inPool
-	if (now < r.nextCheck && (r.hold > 0 || !mustLeave)) || (f.Stays && !mustLeave) {
+	if (now < r.nextCheck && (r.hold > 0 || !mustLeave)) || ((f.Stays || f.DefersMove) && !mustLeave) {
 		return raft.None
 	}
 	if mustLeave && b.standbyHasRoom(now, r) {
