@@ -128,7 +128,7 @@ func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg
 		resp.Brokers = []kmsg.FetchResponseBroker{{NodeID: int32(r.Leader), Host: e.Host, Port: int32(e.Port)}}
 	}
 	if len(x.Pool) > 0 {
-		resp.UnknownTags.Set(poolTag, appendLoads(nil, x.Pool...))
+		setPool(&resp.UnknownTags, x.Pool)
 	}
 	if x.Table != nil {
 		setTag(&resp.UnknownTags, appendMemberTable(nil, x.Table))

@@ -90,7 +90,8 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(t.TableVersion))
 	dst = appendListeners(dst, t.Listeners)
 	dst = appendCompact(dst, t.Rack)
-	fields := 1 + flag(t.Fingerprint.Next > 0) + flag(t.Uptime > 0) + flag(t.Load != nil) + flag(t.Repaired)
+	warmsUp := t.Load != nil && t.Load.warmsUp()
+	fields := 1 + flag(t.Fingerprint.Next > 0) + flag(t.Uptime > 0) + flag(t.Load != nil) + flag(t.Repaired) + flag(warmsUp)
 	dst = append(dst, flag(t.BelowReserve), fields, groupRecordsField, 1, byte(t.GroupRecords))
 	dst = appendFingerprint(dst, t.Fingerprint)
 	if t.Uptime > 0 {
@@ -101,6 +102,9 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	}
 	if t.Repaired {
 		dst = append(dst, repairedField, 0)
+	}
+	if warmsUp {
+		dst = appendWarmups(append(dst, warmupField, warmupSize), *t.Load)
 	}
 	return dst
 }
@@ -113,6 +117,7 @@ const (
 	uptimeField       = 2
 	loadField         = 3
 	repairedField     = 4 // has no content
+	warmupField       = 5
 )
 
 func readFetchTag(value []byte) *FetchTag {
@@ -128,6 +133,9 @@ func readFetchTag(value []byte) *FetchTag {
 		}
 		if number == loadField && len(value) == loadSize {
 			t.Load = &readLoads(value)[0]
+		}
+		if number == warmupField && len(value) == warmupSize && t.Load != nil {
+			t.Load.Warmup = readWarmup(value)
 		}
 		t.Repaired = t.Repaired || number == repairedField
 		if number == uptimeField && len(value) == 8 {

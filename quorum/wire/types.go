@@ -143,6 +143,9 @@ type FetchTag struct {
 type ReaderLoad struct {
 	ID                raft.NodeID
 	Readers, Capacity int32
+	// Warmup is how much longer a restarted member asks not to be sent Kafka consumers. Releases
+	// before 0.13.0 neither report it nor pass it on.
+	Warmup time.Duration
 }
 
 // Fingerprint identifies a committed batch by the offset after it and its checksum. The zero value
