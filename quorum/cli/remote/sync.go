@@ -1,12 +1,14 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
 	"runtime/debug"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +23,7 @@ const sidecarGCPercent = 40
 
 type syncFlags struct {
 	once                bool
-	health              string
+	health, fallback    string
 	require, notifyURLs []string
 	output              *program.Output
 }
@@ -32,12 +34,19 @@ func newSync(e *Env) *cobra.Command {
 		Use:   "sync PREFIX DIR",
 		Short: "Keep the keys below a prefix as files",
 		Long: `Keep the keys below PREFIX as files in DIR, laid out like a mounted ConfigMap. The files stay through any outage. With
--o json the log is JSON.`,
+-o json the log is JSON.
+
+With --fallback, a program can also start during an outage. The keys replace those files as soon as they can be loaded, and
+the fallback never replaces files from the quorum. A rejected password, an untrusted CA and an oversized prefix are no
+outage, but a mistyped address looks like one.`,
 		Example: `  quorum sync flags/ ./files --require flags.json --health :8081 --bootstrap-server 127.0.0.1:9092
   quorum sync flags/ ./files --once --bootstrap-server 127.0.0.1:9092`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 2 {
 				return fmt.Errorf("%s: expected PREFIX and DIR", program.Plural(len(args), "argument"))
+			}
+			if f.fallback != "" && keyfiles.Overlap(f.fallback, args[1]) {
+				return fmt.Errorf("--fallback %s overlaps DIR %s: neither may be inside the other", f.fallback, args[1])
 			}
 			return f.check()
 		},
@@ -46,6 +55,8 @@ func newSync(e *Env) *cobra.Command {
 	cmd.Flags().Lookup("stale").Usage += "; always on without --once"
 	cmd.Flags().BoolVar(&f.once, "once", false, "write the files and exit")
 	cmd.Flags().StringVar(&f.health, "health", "", "HOST:PORT at which to serve /readyz, /livez and /metrics")
+	cmd.Flags().StringVar(&f.fallback, "fallback", "",
+		"start with the files of this `DIR` if there are none yet, and no member serves the keys within --timeout")
 	cmd.Flags().StringArrayVar(&f.notifyURLs, "notify-url", nil, "POST to this `URL` after each change, until it succeeds within --timeout; may be repeated")
 	cmd.Flags().StringArrayVar(&f.require, "require", nil, "write no state that lacks this `FILE`; may be repeated")
 	f.output = program.OutputFlag(cmd)
@@ -87,6 +98,9 @@ func (f *syncFlags) check() error {
 			return fmt.Errorf("--notify-url %d: expected a URL such as http://localhost:9090/-/reload", i+1)
 		}
 	}
+	if f.once && f.fallback != "" {
+		return errors.New("--fallback cannot be combined with --once, because the keys would never replace its files")
+	}
 	if f.once && f.health != "" {
 		return errors.New("--health cannot be combined with --once")
 	}
@@ -100,13 +114,39 @@ func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) file
 	}
 	return filesync.Options{
 		Prefix: prefix, Dir: dir, Require: f.require, NotifyURLs: f.notifyURLs, Dial: r.env.Dial, Timeout: r.timeout,
-		Log: r.logger(*f.output, level),
+		Fallback: f.fallback, FindRefusal: r.findRefusal, Log: r.logger(*f.output, level),
 		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
 			return r.client().OpenTable(ctx, r.bootstrap, keyfiles.Bounded(client.TableOptions{
 				Prefix: prefix, IdleTimeout: r.timeout, AllowStale: !f.once || r.allowsStale(), NotBefore: notBefore,
 			}))
 		},
 	}
+}
+
+// findRefusal asks each of several bootstrap servers by itself, and returns the first refusal.
+func (r *remote) findRefusal(ctx context.Context) error {
+	if len(r.bootstrap) == 1 {
+		return nil // the load has failed with this server's own error
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.client().Timeout)
+	defer cancel()
+
+	refusals := make([]error, len(r.bootstrap))
+	var requests sync.WaitGroup
+	for i, address := range r.bootstrap {
+		requests.Go(func() {
+			log, err := r.client().OpenLog([]string{address}, 0)
+			if err != nil {
+				return
+			}
+			defer log.Close()
+			if err := log.Ping(ctx); filesync.IsRefusal(err) {
+				refusals[i] = err
+			}
+		})
+	}
+	requests.Wait()
+	return cmp.Or(refusals...)
 }
 
 func (r *remote) syncOnce(ctx context.Context, o filesync.Options, form program.Output) error {

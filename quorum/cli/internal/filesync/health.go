@@ -117,6 +117,9 @@ func (h *health) endpoints() healthport.Endpoints {
 
 func (h *health) ready() (string, error) {
 	s := h.observe()
+	if s.Fallback {
+		return "ok; using the fallback", s.notReady
+	}
 	return fmt.Sprintf("ok; last contact %s ago", time.Since(s.lastContact).Round(time.Second)), s.notReady
 }
 
@@ -133,7 +136,11 @@ func (h *health) status(r *http.Request) any {
 		status.Origin = s.inUse()
 	}
 	status.Prefix = h.prefix
-	if problem := cmp.Or(s.rejection(), s.contactErr); problem != nil {
+	problem := cmp.Or(s.rejection(), s.contactErr)
+	if s.Fallback || status.Fallback { // the program may not have accepted the keys yet
+		problem = joinInLine([]error{errFallback, problem})
+	}
+	if problem != nil {
 		status.Problem = problem.Error()
 	}
 	return status
@@ -147,6 +154,7 @@ func (h *health) writeMetrics(w *promtext.Writer) {
 	w.Gauge("quorum_sync_ready", "1 if /readyz succeeds.", promtext.Bool(s.notReady == nil))
 	w.Gauge("quorum_sync_rejected", "1 while the current keys are not written, or the program rejects them.", promtext.Bool(rejected))
 	w.Gauge("quorum_sync_stale", "1 if the files are from one member's copy.", promtext.Bool(s.Stale))
+	w.Gauge("quorum_sync_fallback", "1 if the files are from --fallback.", promtext.Bool(s.Fallback))
 	w.Gauge("quorum_sync_offset", "The files reflect all records before this offset.", float64(s.Offset))
 	w.Gauge("quorum_sync_files", "Files in the directory.", float64(s.Files))
 	w.Gauge("quorum_sync_skipped_keys", "Keys that no file can represent.", float64(s.Skipped))

@@ -1,6 +1,7 @@
 // Package filesync implements `quorum sync`: it follows a client.Table, and writes each state to a keyfiles.Dir. sync.go has
 // the loop, health.go the HTTP endpoints, status.go what `apply --wait` asks for, notify.go and post.go the requests that follow a
-// change, and warnings.go the rule for repeated warnings.
+// change, fallback.go and refusal.go the start during an outage, and warnings.go the rule for
+// repeated warnings.
 //
 // Do not rely on this package: it may change with any release.
 package filesync
@@ -33,12 +34,17 @@ type Options struct {
 	Dir    *keyfiles.Dir
 	// Require has the paths that every state must have. Any other state is not written.
 	Require []string
+	// Fallback is the directory whose files Run writes if it starts during an outage. It may be empty.
+	Fallback string
+	// FindRefusal returns the error of any one member that refuses this client, or nil. The error of
+	// Open may only name another member that is down. Fallback needs it.
+	FindRefusal func(context.Context) error
 	// Open loads the keys below the prefix into a table that is keyfiles.Bounded. If it reads one member's copy, that
 	// must not be older than notBefore.
 	Open       func(ctx context.Context, notBefore client.Position) (*client.Table, error)
 	NotifyURLs []string
 	Dial       client.DialFunc
-	Timeout    time.Duration // for a notification, and before a loss of contact is logged
+	Timeout    time.Duration // for a notification, and before a loss of contact is logged or Fallback is used
 	Log        *slog.Logger
 }
 
@@ -60,6 +66,8 @@ type syncer struct {
 	skipped   map[string]error // the keys that the last write skipped
 	verified  time.Time        // when the files were last compared with the disk
 	takeovers int              // how many have been logged
+
+	outageBegan time.Time // the start of the wait for the fallback, or zero
 }
 
 func newSyncer(o Options) *syncer {
@@ -135,14 +143,19 @@ func Run(ctx context.Context, o Options, listener net.Listener) {
 	for _, r := range s.receivers {
 		background.Go(func() { s.notifyEach(ctx, r) })
 	}
+	s.checkFallback()
+
 	for ctx.Err() == nil {
+		began := time.Now()
 		table, err := s.open(ctx)
 		if err == nil {
+			s.outageBegan = time.Time{}
 			s.follow(ctx, table)
 			table.Close()
 		} else if ctx.Err() == nil {
 			s.warn("Cannot load the keys; keeping the files", err)
 			s.health.update(func(now *state) { now.contactErr = err })
+			s.fallBackIfDue(ctx, began, err)
 			s.repairIfDue(repairInterval)
 			sleep.For(ctx, pauseAfter(err))
 		}
@@ -264,6 +277,7 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 
 	origin := keyfiles.Origin{Prefix: s.Prefix, ClusterID: view.Status.ClusterID, Offset: view.Status.Offset}
 	result := Result{Skipped: len(skipped), Stale: view.Status.Stale}
+	usedFallback := s.Dir.Origin().Fallback
 	err := cmp.Or(tooLarge, s.checkState(files, origin))
 	if err == nil {
 		result.Changed, err = s.Dir.Write(files, origin)
@@ -287,6 +301,9 @@ func (s *syncer) write(view client.TableView) (Result, error) {
 	s.warn("The prefix has no keys", empty)
 	if result.Stale {
 		s.warn("No leader responds; using one member's copy", errStale)
+	}
+	if usedFallback && !result.Fallback {
+		s.Log.Info("Replaced the fallback by the keys")
 	}
 	if result.Changed {
 		s.Log.Info("Updated the files", "cluster", origin.ClusterID, "offset", origin.Offset, "files", result.Files)
@@ -319,6 +336,9 @@ func (s *syncer) checkState(files []keyfiles.File, origin keyfiles.Origin) error
 	case empties && s.Dir.HasOtherPrefix(s.Prefix):
 		return fmt.Errorf("the files are from the prefix %q, and %q has no keys: "+
 			"correct the prefix, write a key, or start with an empty directory", previous.Prefix, s.Prefix)
+	case empties && previous.Fallback:
+		return fmt.Errorf("the files are from --fallback, and the quorum has no keys below %q: "+
+			"correct the prefix, or apply the files", s.Prefix)
 	case empties && origin.ClusterID != previous.ClusterID:
 		return fmt.Errorf("the files are from cluster %s, and cluster %s has no keys below %q: "+
 			"restore its data, write a key, or start with an empty directory", previous.ClusterID, origin.ClusterID, s.Prefix)

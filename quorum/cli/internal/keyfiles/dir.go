@@ -48,6 +48,8 @@ type Origin struct {
 	Prefix    string `json:"prefix"` // empty if 0.4.0 wrote the files
 	ClusterID string `json:"clusterId"`
 	Offset    int64  `json:"offset"`
+	// Fallback is set if the files are those of sync --fallback. They have no cluster or offset.
+	Fallback bool `json:"fallback,omitempty"`
 }
 
 // Dir is a directory in the layout of a mounted ConfigMap. These invariants hold wherever the process is killed:
@@ -198,6 +200,12 @@ func (d *Dir) HasOtherPrefix(prefix string) bool { return d.knowsPrefix && d.ori
 // Written reports whether the directory has an intact version, which may have no files.
 func (d *Dir) Written() bool { return d.current != nil && !d.current.damaged }
 
+// HasHadKeys reports whether files from a quorum may have been written to the directory, even if
+// they or their origin are damaged now.
+func (d *Dir) HasHadKeys() bool {
+	return !d.origin.Fallback && (d.current != nil || d.origin.ClusterID != "")
+}
+
 // Len returns the number of files.
 func (d *Dir) Len() int {
 	if !d.Written() {
@@ -216,7 +224,7 @@ func (d *Dir) Has(name string) bool {
 }
 
 // Write replaces all files atomically, and reports whether they changed. It can fail after they have changed. The files must
-// come from FromEntries.
+// come from FromEntries or Read.
 func (d *Dir) Write(files []File, origin Origin) (changed bool, err error) {
 	used := usage{files: len(files)}
 	for _, f := range files {

@@ -77,7 +77,7 @@ func wantFiles(t *testing.T, dir string, pairs ...string) {
 
 func write(t testing.TB, d *Dir, offset int64, pairs ...string) bool {
 	t.Helper()
-	changed, err := d.Write(filesOf(pairs...), Origin{"p/", "c", offset})
+	changed, err := d.Write(filesOf(pairs...), Origin{Prefix: "p/", ClusterID: "c", Offset: offset})
 	must(t, err)
 	return changed
 }
@@ -191,7 +191,7 @@ func TestOpenContinuesAfterAKill(t *testing.T) {
 	must(t, os.Symlink(dataLink+"/deleted", filepath.Join(dir, "deleted")))
 	must(t, os.Remove(filepath.Join(dir, "a")))
 	d = open(t, dir)
-	if _, err := os.Stat(filepath.Join(dir, "a")); err != nil || !d.Written() || d.Origin() != (Origin{"p/", "c", 7}) {
+	if _, err := os.Stat(filepath.Join(dir, "a")); err != nil || !d.Written() || d.Origin() != (Origin{Prefix: "p/", ClusterID: "c", Offset: 7}) {
 		t.Errorf("%v, written %t, origin %v", err, d.Written(), d.Origin())
 	}
 	if write(t, d, 8, "a=1", "b/c=2") {
@@ -549,9 +549,9 @@ func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
 	d := open(t, dir)
 	write(t, d, 1, "a=1", "b=1")
 	lift := limitFileSize(t, 1<<20)
-	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"p/", "c", 2})
+	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{Prefix: "p/", ClusterID: "c", Offset: 2})
 	lift()
-	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"p/", "c", 2})
+	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{Prefix: "p/", ClusterID: "c", Offset: 2})
 	if fmt.Sprint(full) != dir+": file too large" || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
 		t.Errorf("errors %v and %v, origin %v", full, tooMany, d.Origin())
 	}
@@ -610,7 +610,7 @@ func BenchmarkOneChange(b *testing.B) {
 			before := cpuTime(b)
 			for i := int64(0); b.Loop(); i++ {
 				files[0].Data = fmt.Append(nil, i)
-				_, err := d.Write(files, Origin{"p/", "c", i})
+				_, err := d.Write(files, Origin{Prefix: "p/", ClusterID: "c", Offset: i})
 				must(b, err)
 			}
 			b.ReportMetric(float64((cpuTime(b)-before).Milliseconds())/float64(b.N), "cpu-ms/op")

@@ -54,6 +54,12 @@ func (d *Dir) takeOver(files []File, origin Origin) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if origin.Fallback && next.HasHadKeys() {
+		next.Close()
+		return false, fmt.Errorf("%s now has files from the quorum, which the fallback never replaces: "+
+			"restart quorum sync to use them", d.root.Name())
+	}
+
 	changed, err = next.write(files, origin)
 	if err != nil && !changed {
 		next.Close()

@@ -70,3 +70,22 @@ func realPath(name string) string {
 	cwd, _ = filepath.EvalSymlinks(cwd)
 	return filepath.Join(cwd, resolved)
 }
+
+// Overlap reports whether two directories are the same, or one is inside the other. They need not
+// exist yet.
+func Overlap(a, b string) bool {
+	contains := func(outer, inner string) bool {
+		relative, err := filepath.Rel(futurePath(outer), futurePath(inner))
+		return err == nil && filepath.IsLocal(relative)
+	}
+	return contains(a, b) || contains(b, a)
+}
+
+// futurePath is realPath for a name whose last elements may not exist.
+func futurePath(name string) string {
+	if _, err := os.Stat(name); err == nil || name == filepath.Dir(name) {
+		return realPath(name)
+	}
+	name = filepath.Clean(name)
+	return filepath.Join(futurePath(filepath.Dir(name)), filepath.Base(name))
+}

@@ -1,0 +1,220 @@
+package remote
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+func fallback(t *testing.T, files ...string) string { return "--fallback=" + directory(t, files...) }
+
+func noError(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// clientProperties returns a file with a password, and with the CA of a quorum.
+func clientProperties(t *testing.T, q *memquorum.Quorum, password string) string {
+	t.Helper()
+	m := q.Members[0]
+	ca, err := vfs.ReadFile(m.Disk, filepath.Join(filepath.Dir(m.AccessFile), identity.AuthorityFile))
+	files := identity.UserFiles{Name: memquorum.User, Password: password, Authorities: ca}
+	name := filepath.Join(t.TempDir(), identity.ClientFile)
+	noError(t, err, os.WriteFile(name, files.Render()[identity.ClientFile], 0o600))
+	return name
+}
+
+func TestTheFallbackLastsUntilTheKeysAreLoaded(t *testing.T) {
+	for _, value := range []string{"newer", "git"} { // usually the keys equal the fallback
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1})
+			printed(t, q, "", "put", "f/a", value)
+			q.Members[0].Kill()
+			var reloads atomic.Int32
+			url, _ := serveReloads(t, q, func() bool { return reloads.Add(1) > 0 })
+
+			s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git", ".gitignore="), "--require=a", url)
+			time.Sleep(9 * time.Second)
+			s.serves("/readyz", 503, "not been written")
+			time.Sleep(3 * time.Second)
+			for range 2 { // also after its own restart
+				s.serves("/readyz", 200, "using the fallback")
+				s.serves("/metrics", 200, "\nquorum_sync_fallback 1\n")
+				s.keeps("a=git")
+				s.logged("Using the fallback", 1)
+				s = startSidecar(t, q, s.dir, fallback(t, "a=edited"), url)
+			}
+			if got := reloads.Load(); got != 1 {
+				t.Errorf("%d reloads for the fallback, want 1", got)
+			}
+
+			q.Members[0].Start()
+			s.keeps("a=" + value)
+			s.serves("/readyz", 200, "last contact")
+			s.serves("/metrics", 200, "\nquorum_sync_fallback 0\n")
+			wantWait(t, q, directory(t, "a="+value), "ips.1:8081", 0, "in use at 1 sidecar")
+			s.logged("Replaced the fallback", 1)
+		})
+	}
+}
+
+func TestWaitDoesNotCountTheFallbackOfAMistypedAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		s := startSidecar(t, q, t.TempDir(), fallback(t, "a=1"), "--bootstrap=mistyped:9092")
+		s.keeps("a=1")
+		wantWait(t, q, directory(t, "a=1"), "ips.1:8081", 1, "it uses the files of --fallback", "mistyped")
+	})
+}
+
+func TestTheFallbackCoversMembersThatServeNothing(t *testing.T) {
+	for name, start := range map[string]func(*memquorum.Quorum){
+		"without a leader or a copy": func(q *memquorum.Quorum) { q.Members[0].Start() },
+		"silent": func(q *memquorum.Quorum) {
+			for _, m := range q.Members {
+				m.Start()
+				q.Net.Cut(netip.MustParseAddr("127.0.0.1"), m.IP, false)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := memquorum.New(t, memquorum.Options{Voters: 3})
+				start(q)
+				s := startSidecar(t, q, t.TempDir(), fallback(t, ".env=1"), "--require=.env")
+				time.Sleep(15 * time.Second)
+				s.serves("/readyz", 200, "using the fallback")
+			})
+		})
+	}
+}
+
+func TestAnEmptyQuorumDoesNotDeleteTheFallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, memquorum.Options{Voters: 1})
+		s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"))
+		s.keeps("a=git")
+		q.Members[0].Start()
+		s.keeps("a=git")
+		s.serves("/readyz", 503, "the files are from --fallback, and the quorum has no keys")
+		printed(t, q, "", "put", "f/b", "1")
+		s.awaits("b=1")
+	})
+}
+
+func TestTheFallbackNeverReplacesFilesFromTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		printed(t, q, "f/a\tkey\nf/b\tkey\n", "append")
+		synced := func(lost ...string) string {
+			dir := t.TempDir()
+			printed(t, q, "", "sync", "f/", dir, "--once")
+			for _, name := range lost {
+				noError(t, os.Remove(filepath.Join(dir, name)))
+			}
+			return dir
+		}
+		intact := synced()
+		damaged := []string{synced("..data/b"), synced("..data"), synced("..data/b", "..sync.origin")}
+		q.Members[0].Kill()
+
+		s := startSidecar(t, q, intact, fallback(t, "a=git"))
+		s.keeps("a=key b=key")
+		s.logged("the fallback", 0)
+
+		for _, dir := range damaged {
+			before := filesIn(dir)
+			s = startSidecar(t, q, dir, fallback(t, "a=git"))
+			s.keeps(before)
+			s.serves("/readyz", 503, "not been written")
+			s.logged("has had files from the quorum", 1)
+		}
+
+		s = startSidecar(t, q, t.TempDir(), fallback(t, "a=git"))
+		s.awaits("a=git")
+		noError(t, os.RemoveAll(s.dir), os.Rename(intact, s.dir))
+		s.keeps("a=key b=key")
+		s.serves("/readyz", 503, "which the fallback never replaces")
+	})
+}
+
+func TestARefusalIsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+		down := memquorum.New(t, memquorum.Options{Voters: 1, TLS: true, Name: "down", Net: q.Net})
+		running := q.Addresses(config.Client)[0]
+
+		for name, settings := range map[string]string{
+			"a wrong password": clientProperties(t, q, "wrong"),
+			"another CA":       clientProperties(t, down, memquorum.Password),
+			"no TLS":           "",
+		} {
+			for _, servers := range []string{running, down.Addresses(config.Client)[0] + "," + running} {
+				t.Logf("%s at %s", name, servers)
+				s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"),
+					"--timeout=3s", "--command-config="+settings, "--bootstrap="+servers)
+				time.Sleep(10 * time.Second)
+				s.serves("/readyz", 503, "not been written")
+				s.logged("this is no outage", 1)
+			}
+		}
+	})
+}
+
+func TestAnUnusableFallbackIsLoggedAtTheStart(t *testing.T) {
+	large := directory(t, "a=")
+	noError(t, os.Truncate(filepath.Join(large, "a"), keyfiles.MaxBytes+1))
+
+	for says, dir := range map[string]string{
+		"no such file":     filepath.Join(t.TempDir(), "missing"),
+		"it has no files":  t.TempDir(),
+		"is missing":       directory(t, "b=git"),
+		"more than 64 MiB": large,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1})
+			printed(t, q, "", "put", "f/a", "key")
+			s := startSidecar(t, q, t.TempDir(), "--fallback="+dir, "--require=a")
+			s.awaits("a=key")
+			s.serves("/readyz", 200, "last contact")
+			s.logged(says, 1)
+
+			q.Members[0].Kill()
+			s = startSidecar(t, q, t.TempDir(), "--fallback="+dir, "--require=a")
+			time.Sleep(15 * time.Second)
+			s.serves("/readyz", 503, "not been written")
+			noError(t, os.RemoveAll(dir), os.Rename(directory(t, "a=corrected"), dir))
+			s.keeps("a=corrected")
+		})
+	}
+}
+
+func TestTheFallbackMustBeApartFromTheFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, memquorum.Options{Voters: 1})
+		root := directory(t, "map/a=1")
+		noError(t, os.Symlink("map", filepath.Join(root, "link")))
+
+		for _, test := range []struct{ files, fallback, says string }{
+			{files: "map", fallback: "map/", says: "overlaps"},
+			{files: "new/", fallback: "new/map", says: "overlaps"},
+			{files: "link/new/files", fallback: "map", says: "overlaps"},
+			{files: "map-files", fallback: "map", says: "cannot be combined with --once"},
+		} {
+			wantRun(t, q, 2, test.says, "sync", "f/", root+"/"+test.files, "--fallback", root+"/"+test.fallback, "--once")
+		}
+	})
+}
