@@ -269,3 +269,59 @@ func TestARefusedLoginIsNamed(t *testing.T) {
 	}
 	c.stop(t)
 }
+
+func TestCertificateNamesTheFoldersThatItSkips(t *testing.T) {
+	dir := t.TempDir()
+	run := func(flags string) (stdout, stderr string) {
+		t.Helper()
+		code, stdout, stderr := new(command).run(t, "", append([]string{"certificate", dir}, strings.Fields(flags)...)...)
+		if code != 0 {
+			t.Fatalf("%s: %s", flags, stderr)
+		}
+		return stdout, stderr
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	hasCurrentUsers := func(folder string) bool {
+		got, err := os.ReadFile(filepath.Join(dir, folder, identity.AccessFile))
+		must(err)
+		want, err := os.ReadFile(filepath.Join(dir, identity.AccessFile))
+		must(err)
+		return bytes.Equal(got, want)
+	}
+
+	run("--cluster-id c --node-id 0 --host a --user app --role append")
+	run("--node-id 1 --host b")
+	run("--backup")
+	moves := map[string]string{"member-0": "kv0", "member-1": "member-kv1", "backup-9999/member.pem": "moved.pem"}
+	for from, to := range moves {
+		must(os.Rename(filepath.Join(dir, from), filepath.Join(dir, to)))
+	}
+	must(os.WriteFile(filepath.Join(dir, "backup-9999", identity.AccessFile), []byte("step=plain\n"), 0o600))
+
+	for flags, revokes := range map[string]bool{"--user app --role none": true, "": false, "-o json": false} {
+		stdout, stderr := run(flags)
+		for _, folder := range []string{"kv0", "member-kv1", "backup-9999"} {
+			if !strings.Contains(stderr, folder+" was not updated") || !strings.Contains(stdout, folder) {
+				t.Errorf("%q does not name %s:\n%s%s", flags, folder, stdout, stderr)
+			}
+		}
+		if strings.Contains(stdout, "up to date") || strings.Contains(stderr, "STILL WORK") != revokes {
+			t.Errorf("%q printed:\n%s%s", flags, stdout, stderr)
+		}
+	}
+	if hasCurrentUsers("member-kv1") {
+		t.Error("a folder that may be a copy was overwritten")
+	}
+
+	for from, to := range moves { // the remedy
+		must(os.Rename(filepath.Join(dir, to), filepath.Join(dir, from)))
+	}
+	if stdout, stderr := run(""); stderr != "" || !strings.Contains(stdout, "up to date") || !hasCurrentUsers("member-1") {
+		t.Errorf("the remedy has not updated all folders:\n%s%s", stdout, stderr)
+	}
+}

@@ -42,7 +42,8 @@ func (q *devQuorum) secure() error {
 		}
 	}
 	q.access = k.Dir
-	return k.Save()
+	_, err = k.Save() // its own members use no other directory
+	return err
 }
 
 // accessFile is the access.properties of a member, or empty without TLS.

@@ -4,15 +4,18 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -38,7 +41,8 @@ admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin 
 Running the command again renews the files, and revokes the user's previous password. A user keeps its role and prefixes
 unless their flags are given, and an observer stays an observer unless --observer=false is given.
 
-Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.`,
+Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.
+A renamed directory cannot be told from a copy, so it is not updated, and a warning names it.`,
 		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
   quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append --write-prefix app/
   quorum certificate ./access --cluster-id "$CLUSTER_ID" --user billing --role read --group-prefix billing-`,
@@ -154,6 +158,8 @@ type certified struct {
 	Member string `json:"member,omitempty"` // the directory with the member's files
 	User   string `json:"user,omitempty"`
 	Backup string `json:"backup,omitempty"`
+	// Skipped lists the directories with access files that were not updated.
+	Skipped []string `json:"skipped,omitempty"`
 }
 
 func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) error {
@@ -182,8 +188,17 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 			return err
 		}
 	}
-	if err := k.Save(); err != nil {
+	if made.Skipped, err = k.Save(); err != nil {
 		return err
+	}
+	for _, folder := range made.Skipped {
+		fmt.Fprintf(env.Stderr, "warning: %s was not updated, because it may be a copy. If it is one, move it out of %s. "+
+			"If it is in use, give it back its name (member-ID or backup-ID) and its %s, and run: %s\n",
+			folder, dir, server.MemberFile, shellquote.Command("quorum certificate %s", dir))
+	}
+	if renewed && len(made.Skipped) > 0 {
+		fmt.Fprintf(env.Stderr, "warning: the previous password and role of user %s STILL WORK at any member that uses %s\n",
+			f.user, strings.Join(made.Skipped, " or "))
 	}
 	if f.user != "" && !renewed && !f.given("role") {
 		fmt.Fprintf(env.Stderr, "warning: --role is missing, so user %s is an admin and can change the voters. "+
@@ -213,7 +228,10 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 	if made.Backup != "" {
 		fmt.Fprintf(env.Stdout, "%s: for a backup. Copy it to its machine, and run quorum backup run with --access-file=…/%s\n", made.Backup, accessFile)
 	}
-	if made == (certified{Dir: dir}) {
+	switch {
+	case len(made.Skipped) > 0:
+		fmt.Fprintf(env.Stdout, "%s: not updated\n", strings.Join(made.Skipped, ", "))
+	case made.Member == "" && made.User == "" && made.Backup == "":
 		fmt.Fprintf(env.Stdout, "%s: the CA exists, and the members' directories are up to date\n", dir)
 	}
 	return nil
@@ -374,16 +392,20 @@ func (k *Keyring) AddUser(name string, account identity.Account, bootstrap []str
 }
 
 // Save writes access.properties and ca.crt, and copies them into the directories of all members and backups.
-func (k *Keyring) Save() error {
+// It returns the other directories that a member or backup may be using.
+func (k *Keyring) Save() (skipped []string, err error) {
 	names, err := k.env.FS.List(k.Dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range append([]string{"."}, names...) {
 		access := k.Access
 		if k.isFolderOf(backupDirPrefix, name) {
 			access = access.ForBackup()
 		} else if name != "." && !k.isFolderOf(MemberDirPrefix, name) {
+			if k.mayHaveAccessFiles(name) {
+				skipped = append(skipped, k.Path(name))
+			}
 			continue
 		}
 		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access.Render()} {
@@ -392,11 +414,20 @@ func (k *Keyring) Save() error {
 				continue
 			}
 			if err := vfs.WriteFileAtomic(k.env.FS, file, text); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	return nil
+	return skipped, nil
+}
+
+// mayHaveAccessFiles is also true for a directory that has been given to a member's own account, and
+// cannot be read.
+func (k *Keyring) mayHaveAccessFiles(name string) bool {
+	return slices.ContainsFunc([]string{accessFile, server.MemberFile}, func(file string) bool {
+		there, err := vfs.Exists(k.env.FS, path.Join(k.Dir, name, file))
+		return there || (errors.Is(err, fs.ErrPermission) && name != "lost+found")
+	})
 }
 
 // isFolderOf reports whether addCertificate has created an entry. Users keep copies under similar names,
