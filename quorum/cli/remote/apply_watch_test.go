@@ -144,3 +144,48 @@ func TestWatchIsReadyOnceTheSidecarsHaveTheFiles(t *testing.T) {
 		s.awaits("main=2")
 	})
 }
+
+func TestWatchLogsTheDirectoryOfEachCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		link := filepath.Join(t.TempDir(), "current")
+		w := startWriter(t, q, link, "--prune")
+		commit := func(files ...string) string {
+			swap(t, link, files...)
+			time.Sleep(90 * time.Second)
+			dir, err := os.Readlink(link)
+			noError(t, err)
+			return dir
+		}
+
+		applied := []string{commit("a=1"), commit("a=1"), commit("a=2")}
+		refused := []string{commit(), commit()}
+		for _, dir := range applied {
+			w.logged(`Applied the directory" dir=`+dir, 1)
+		}
+		for _, dir := range refused {
+			w.logged(`retrying" dir=`+dir, 1)
+		}
+	})
+}
+
+func TestWatchIsNotReadyOnceTheQuorumRefusesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+		settings := clientProperties(t, q, memquorum.Password)
+		w := startWriter(t, q, directory(t, "a=1"), "--command-config="+settings)
+		time.Sleep(55 * time.Second)
+		w.serves("/readyz", 200, "ok")
+
+		noError(t, os.Rename(clientProperties(t, q, "revoked"), settings))
+		q.Members[0].Kill()
+		q.Members[0].Start()
+		time.Sleep(20 * time.Second)
+		w.serves("/readyz", 503, "SASL_AUTHENTICATION_FAILED")
+		w.serves("/metrics", 200, "\nquorum_apply_ready 0\n")
+
+		noError(t, os.Rename(clientProperties(t, q, memquorum.Password), settings))
+		time.Sleep(5 * time.Second)
+		w.serves("/readyz", 200, "ok")
+	})
+}

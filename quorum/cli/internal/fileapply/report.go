@@ -1,10 +1,12 @@
 package fileapply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -35,6 +37,11 @@ func (w *Watcher) report(ctx context.Context, r *Result) {
 	}
 	w.lastFailure = ""
 	w.logLosses(r)
+	if source := w.lastRead.Source; !w.applied || source != w.lastLogged { // a commit may change no file
+		w.Log.Info("Applied the directory", "dir", w.nameOf(source), "details", r.summary(), "offset", r.Offset)
+		w.lastLogged = source
+	}
+
 	if w.applied {
 		w.logCorrections(r)
 		if waiting := *w.notReady.Load() != nil; waiting {
@@ -43,7 +50,6 @@ func (w *Watcher) report(ctx context.Context, r *Result) {
 		return
 	}
 	w.applied = true
-	w.Log.Info("Applied the directory", "details", r.summary(), "offset", r.Offset)
 	for _, warning := range r.Warnings() {
 		w.Log.Warn("Some files do not reach the sidecars", "reason", warning)
 	}
@@ -85,12 +91,19 @@ func (w *Watcher) logCorrections(r *Result) {
 	}
 }
 
-// logFailure logs an error unless it repeats the last one.
-func (w *Watcher) logFailure(err error) {
-	if err.Error() != w.lastFailure && !errors.Is(err, errChanged) {
-		w.Log.Warn("Cannot apply the directory; retrying", "dir", w.Dir, "err", err)
-		w.lastFailure = err.Error()
+// logFailure logs an error unless it repeats the last one for the same directory.
+func (w *Watcher) logFailure(source keyfiles.Source, err error) {
+	dir := w.nameOf(source)
+	if failure := dir + ": " + err.Error(); failure != w.lastFailure && !errors.Is(err, errChanged) {
+		w.Log.Warn("Cannot apply the directory; retrying", "dir", dir, "err", err)
+		w.lastFailure = failure
 	}
+}
+
+// nameOf returns the directory without links, if it could be resolved. With git-sync, that names
+// the commit.
+func (w *Watcher) nameOf(source keyfiles.Source) string {
+	return cmp.Or(filepath.Join(source.Dir, source.Version), w.Dir)
 }
 
 // startWaiting makes the process ready once the sidecars have an origin. It waits in the background, so that a sidecar

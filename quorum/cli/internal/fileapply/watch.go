@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/filesync"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
@@ -51,7 +52,8 @@ type Watcher struct {
 	applied     bool // lastRead has been applied, so any further difference comes from the quorum
 	corrected   map[string]corrections
 	lastFailure string
-	stopWaiting func() // ends the goroutine that waits for the sidecars
+	lastLogged  keyfiles.Source // of the last success in the log
+	stopWaiting func()          // ends the goroutine that waits for the sidecars
 
 	notReady    atomic.Pointer[error]
 	corrections atomic.Uint64
@@ -93,7 +95,7 @@ func (w *Watcher) Run(ctx context.Context, listener net.Listener) error {
 		due = time.Now().Add(correctInterval - retryInterval)
 		if err != nil && ctx.Err() == nil {
 			due = time.Now().Add(retryInterval)
-			w.logFailure(err)
+			w.logFailure(seen.source, err)
 		}
 	}
 	w.stopWaiting()
@@ -138,8 +140,9 @@ func (w *Watcher) attempt(ctx context.Context, expected look) error {
 		err = errEmpty
 	}
 	if err != nil {
-		if !w.applied {
-			w.setNotReady(err)
+		// An outage ends by itself, but a writer that the quorum refuses will deliver no further commit.
+		if !w.applied || filesync.IsRefusal(err) {
+			w.markUnapplied(err)
 		}
 		return err
 	}
