@@ -241,6 +241,39 @@ spec:
         summary: '{{ $value }} Pods in {{ $labels.namespace }} do not use the current files.'
         description: The sidecar cannot write them, a required file is missing, or the program rejects them.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftsyncrejected
+    - alert: KraftSyncFallback
+      expr: count by (namespace) (quorum_sync_fallback == 1)
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} Pods in {{ $labels.namespace }} run on their fallback files.'
+        description: They started while they could reach no member, and their files may be old.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftsyncfallback
+  - name: kraft-writers # from the metrics of quorum apply --watch, and of git-sync in its Pod
+    rules:
+    - alert: KraftApplyFailing
+      expr: count by (namespace, pod) (quorum_apply_ready == 0 or up{kraft_writer!=""} == 0)
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The writer {{ $labels.namespace }}/{{ $labels.pod }} does not deliver commits.
+        description: It refuses the directory, cannot write the keys, waits for a sidecar, or has a container that is down.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftapplyfailing
+    - alert: KraftGitFetchFailing
+      # The last line leaves out the git-sync of other applications.
+      expr: |-
+        sum by (namespace, pod) (increase(git_sync_count_total{status="error"}[15m])) > 0
+        unless on (namespace, pod) increase(git_sync_count_total{status!="error"}[3m]) > 0
+        and on (namespace, pod) quorum_apply_ready
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The writer {{ $labels.namespace }}/{{ $labels.pod }} cannot fetch from Git.
+        description: New commits do not reach the Pods. The log of git-sync has the cause, such as an expired token.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftgitfetchfailing
   - name: kraft-operator
     rules:
     - alert: KraftOperatorDown

@@ -31,6 +31,7 @@ spec:
       targetLabel: quorum
 ---
 # The sidecars that run quorum sync. Give their Pods this label, and name the port of --health "sync".
+# Writers get the same label, and name their ports "apply" and "git-sync".
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -43,3 +44,11 @@ spec:
       kraft-operator.io/sync: "true"
   podMetricsEndpoints:
   - port: sync
+  - port: apply
+    relabelings: # so that an alert finds the containers of a writer that are down
+    - sourceLabels: [__meta_kubernetes_pod_container_port_name]
+      targetLabel: kraft_writer
+  - port: git-sync
+    relabelings:
+    - sourceLabels: [__meta_kubernetes_pod_container_port_name]
+      targetLabel: kraft_writer

@@ -62,6 +62,9 @@ func TestFlux(t *testing.T) {
 	t.Log("from push to file:", r.timeToFile(green, func() { repo.push("Route to green") }))
 	r.awaitRoute("green")
 	repo.await("routing")
+	if got := r.edge.value("configmap routes-fallback", `{.data.routes\.yaml}`); strings.TrimSpace(got) != strings.TrimSpace(green) {
+		t.Errorf("the fallback has not followed the commit:\n%s", got)
+	}
 
 	repo.git("revert", "--no-edit", "HEAD")
 	t.Log("from the push of a revert to file:", r.timeToFile(blue, func() { repo.git("push", "origin", "main") }))

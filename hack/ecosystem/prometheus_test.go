@@ -39,6 +39,7 @@ func TestPrometheus(t *testing.T) {
 	for _, p := range []prometheus{monitors, withoutOperator} {
 		p.await("five members are scraped", `count(quorum_readers{quorum="orders", pod=~"orders-.*", `+ours+`}) == 5`)
 		p.await("the sidecar is scraped", `quorum_sync_rejected{pod=~"traefik-.*", `+ours+`} == 0`)
+		p.await("the writer is scraped", `quorum_apply_ready{kraft_writer="apply", pod=~"apply-routes-.*", `+ours+`} == 1`)
 		p.await("the operator is scraped", `kraft_operator_quorum_condition{type="Ready", name="orders", `+ours+`} == 1`)
 	}
 

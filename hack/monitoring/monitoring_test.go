@@ -92,6 +92,18 @@ quorum_sync_last_contact_age_seconds{namespace="sick"} 90
 quorum_sync_rejected{namespace="sick"} 1
 quorum_sync_last_contact_age_seconds{namespace="intended"} 1
 quorum_sync_rejected{namespace="intended"} 0
+quorum_sync_fallback{namespace="sick"} 1
+quorum_sync_fallback{namespace="intended"} 0
+quorum_apply_ready{namespace="sick",pod="refusing"} 0
+quorum_apply_ready{namespace="sick",pod="expired"} 1
+git_sync_count_total{namespace="sick",pod="expired",status="error"} N
+git_sync_count_total{namespace="sick",pod="expired",status="noop"} 7
+up{namespace="sick",pod="crashing",kraft_writer="apply"} 0
+quorum_apply_ready{namespace="intended",pod="flaky"} 1
+git_sync_count_total{namespace="intended",pod="flaky",status="error"} N
+git_sync_count_total{namespace="intended",pod="flaky",status="noop"} N
+git_sync_count_total{namespace="intended",pod="foreign",status="error"} N
+up{namespace="intended",pod="foreign"} 0
 controller_runtime_reconcile_errors_total{namespace="sick",controller="metadataquorum"} N
 kraft_operator_watch_errors_total{namespace="sick",kind="Pod"} N0
 kraft_operator_quorum_condition{namespace="intended",name="undecodable",type="QuorumAvailable"} 0
@@ -143,6 +155,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			p.await(t, "an alert of what is sick", fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing", namespace="sick", name!="paused"}`, name))
 		}
 	}
+	p.await(t, "the alerts for a refusing and a crashing writer", `count(ALERTS{alertname="KraftApplyFailing"}) == 2`)
 	p.await(t, "the alert for a hibernated quorum whose backup lacks records", `ALERTS{alertname="KraftBackupFailing", namespace="behind"}`)
 	if got := p.query(t, `ALERTS{name="paused", alertname="KraftQuorumNotReady"}`); len(got) > 0 {
 		t.Errorf("a quorum that is paused raises %v", got)

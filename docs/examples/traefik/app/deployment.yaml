@@ -1,4 +1,5 @@
 # Traefik reads its routes from /files, which the sidecar keeps current. Traefik starts when routes.yaml is there.
+# The Secret is a copy (see ../README.md), and ../kustomization.yaml generates the fallback for a start during an outage.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,14 +19,15 @@ spec:
       - name: sync
         image: registry.example.com/kraft-operator:0.12.0
         restartPolicy: Always
-        command: [/quorum, sync, routes/, /files, --require=routes.yaml, "--health=:8081", --command-config=/etc/orders/client.properties]
+        command: [/quorum, sync, routes/, /files, --require=routes.yaml, --fallback=/fallback,
+          "--health=:8081", --command-config=/etc/orders/client.properties]
         # Read from a member in this zone. Kubernetes sets the label since 1.35; without it, the sidecar reads in any zone.
         args: ["--rack=$(ZONE)"]
         env: [{name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}]
         ports: [{name: sync, containerPort: 8081}]
         # There is no readinessProbe, so that no change of the keys takes all Pods out of service.
         startupProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1, failureThreshold: 600}
-        volumeMounts: [{name: files, mountPath: /files}, {name: orders, mountPath: /etc/orders}]
+        volumeMounts: [{name: files, mountPath: /files}, {name: orders, mountPath: /etc/orders}, {name: fallback, mountPath: /fallback}]
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
         resources: {requests: {cpu: 10m, memory: 32Mi}}
       containers:
@@ -39,4 +41,5 @@ spec:
         securityContext: {runAsUser: 1000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:
       - {name: files, emptyDir: {}}
-      - {name: orders, secret: {secretName: orders-user-reader}} # a copy; see ../README.md
+      - {name: orders, secret: {secretName: orders-user-reader}}
+      - {name: fallback, configMap: {name: routes-fallback, optional: true}}

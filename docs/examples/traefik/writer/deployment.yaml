@@ -11,7 +11,7 @@ spec:
     matchLabels: {app: apply-routes}
   template:
     metadata:
-      labels: {app: apply-routes, orders-client: "true"}
+      labels: {app: apply-routes, orders-client: "true", kraft-operator.io/sync: "true"}
     spec:
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
@@ -20,6 +20,7 @@ spec:
         image: registry.example.com/kraft-operator:0.12.0
         command: [/quorum, apply, /routes, --prefix=routes/, --prune, --watch, "--health=:8081"]
         args: ["--wait=traefik-sync.edge.svc:8081", --command-config=/etc/orders/client.properties]
+        ports: [{name: apply, containerPort: 8081}]
         readinessProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1}
         volumeMounts: [{name: routes, mountPath: /routes}, {name: orders, mountPath: /etc/orders}]
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
