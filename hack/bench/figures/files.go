@@ -38,8 +38,9 @@ func (r *results) filesBlocks() map[string]string {
 			table, machine, r.format(sidecars, "load", number)),
 		"files-many": fmt.Sprintf("Among 10,000 files of 1 KiB, a change of one reaches a Pod in %s (median), and in at most %s. "+
 			"The sidecar's peak memory is %s MiB.\n", took(manyFiles, "median-ms"), took(manyFiles, "max-ms"), count(manyFiles, "peak-MiB")),
-		"files-headline": fmt.Sprintf("**A change reaches the files of %s Pods in %s. Through a mounted ConfigMap it takes %s,** "+
-			"and the Pods disagree for %s of that ([medians](docs/benchmarks.md#how-soon-does-a-change-reach-a-pods-files)).\n",
+		"files-headline": fmt.Sprintf("**A write to the quorum reaches the files of %s Pods in %s. Through a mounted ConfigMap it takes %s,** "+
+			"and the Pods disagree for %s of that ([medians](docs/benchmarks.md#how-soon-does-a-change-reach-a-pods-files)).\n"+
+			"Fetching a commit from Git comes on top of both, and depends on how often you poll.\n",
 			count(sidecars, "pods"), took(sidecars, "median-ms"), took(configMap, "median-ms"), took(configMap, "spread-median-ms")),
 	}
 }
