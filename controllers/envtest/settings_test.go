@@ -37,17 +37,7 @@ var _ = Describe("Settings of the spec", func() {
 		Expect(cl.ProduceSync(ctx, &kgo.Record{Topic: "flags", Key: []byte("k")}).FirstErr()).To(Succeed())
 		before := uidsOf(ctx, mq)
 
-		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":"json"}}}`)).To(Succeed())
-		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidConfig)).To(ContainSubstring("spec.observers.config: unknown key log.formt"))
-		Expect(uidsOf(ctx, mq)).To(Equal(before))
-
-		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":null,"log.format":"json","max.connections":5000}}}`)).To(Succeed())
-		expectCurrent(ctx, mq)
-		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", before["q-0"]))
-		Expect(runner.Log(memberPod(mq, 1000))).To(ContainSubstring(`"level":"INFO"`))
-		Expect(runner.Log(memberPod(mq, 0))).NotTo(ContainSubstring(`"level":"INFO"`))
-
-		By("a consumer without any settings reads from the observer, and the status shows it")
+		By("a consumer without any settings reads from the new observer, and the status shows it")
 		reader := kafkaClient(mq, kgo.SoftwareNameAndVersion("kgo", "v1.22.4"), // in a test binary, franz-go does not know its version
 			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"flags": {0: kgo.NewOffset().AtStart()}}))
 		defer reader.Close()
@@ -58,6 +48,17 @@ var _ = Describe("Settings of the spec", func() {
 			Expect(patchSpec(ctx, mq, fmt.Sprintf(`{"rollout":{"memberTimeout":"%dm"}}`, 10+nudge))).To(Succeed())
 			return refreshed(ctx, mq).Status.Members[1].Readers
 		}).WithContext(ctx).WithPolling(500 * time.Millisecond).Should(HaveValue(BeEquivalentTo(1)))
+
+		By("a wrong key stalls the update, and its correction restarts only the observer")
+		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":"json"}}}`)).To(Succeed())
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonInvalidConfig)).To(ContainSubstring("spec.observers.config: unknown key log.formt"))
+		Expect(uidsOf(ctx, mq)).To(Equal(before))
+
+		Expect(patchSpec(ctx, mq, `{"observers":{"config":{"log.formt":null,"log.format":"json","max.connections":5000}}}`)).To(Succeed())
+		expectCurrent(ctx, mq)
+		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", before["q-0"]))
+		Expect(runner.Log(memberPod(mq, 1000))).To(ContainSubstring(`"level":"INFO"`))
+		Expect(runner.Log(memberPod(mq, 0))).NotTo(ContainSubstring(`"level":"INFO"`))
 	})
 
 	It("add labels and annotations to existing objects, and remove them", long, func(ctx SpecContext) {

@@ -357,7 +357,10 @@ func (h *history) killSoon() (back func()) {
 func (h *history) read(byKcat bool) {
 	h.t.Helper()
 	h.quorum.settled()
-	for _, p := range h.members {
+	// The handoffs come last, because a new leader needs a moment before it redirects consumers.
+	byStarts := func(a, b *process) int { return a.starts - b.starts }
+	for _, p := range slices.SortedFunc(slices.Values(h.members), byStarts) {
+		h.leadIfRestarted(p)
 		h.await(fmt.Sprintf("member %d to have it all", p.id), func() bool {
 			leader, _ := h.quorum.settled()
 			return caughtUp(p, leader)

@@ -114,6 +114,8 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 		s := p.status()
 		return s != nil && s.IsVoter && s.VotersCommitted
 	})
+	p.joining = false
+	q.leadIfRestarted(p)
 	w.compare(p)
 }
 

@@ -65,6 +65,7 @@ type process struct {
 	program  string          // what it runs; "": the program under test
 	launcher []string        // the words before the program in its command line
 	running  *runner.Process // its latest start
+	starts   int
 }
 
 func (p *process) controller() string { return p.address + ":9093" }
@@ -159,6 +160,7 @@ func (p *process) start() {
 	if p.env != "" {
 		cmd.Env = append(os.Environ(), p.env)
 	}
+	p.starts++
 	p.running = runner.Start(p.t, filepath.Join(p.dir, fmt.Sprintf("member-%d.log", p.id)), cmd)
 }
 
@@ -198,6 +200,27 @@ func (p *process) status() *status.Member {
 		return nil
 	}
 	return &s
+}
+
+// leadIfRestarted makes a restarted voter the leader, because consumers in its rack would otherwise
+// read at another member for a minute.
+func (q *quorum) leadIfRestarted(p *process) {
+	q.t.Helper()
+	if p.starts == 1 {
+		return
+	}
+
+	q.await(fmt.Sprintf("member %d to lead", p.id), func() bool {
+		leader, _ := q.settled()
+		if leader == p {
+			return true
+		}
+		handoff := exec.Command(binary, "handoff", "--to", strconv.Itoa(p.id), "--max-pause=1s", "--bootstrap-controller", leader.controller())
+		if out, err := handoff.CombinedOutput(); err != nil { // a busy machine can miss the limit
+			q.t.Logf("handoff to member %d: %v: %s", p.id, err, out)
+		}
+		return false
+	})
 }
 
 // settled waits until one member leads, and all voters follow it and have caught up, and returns the leader and its view.

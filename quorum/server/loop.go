@@ -43,6 +43,8 @@ type Loop struct {
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
 	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
 
+	restarted bool // the directory had a stored epoch when this process started
+
 	fatal   *Fatal
 	stopped bool // the replica has finished its graceful shutdown
 	over    bool // the loop has ended; the replica gets no more events
@@ -73,6 +75,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 		waiting:        map[raft.RequestID]waiter{},
 		jobs:           map[*replica.Job]struct{}{},
 		dialFailures:   map[raft.NodeID]*dialFailure{},
+		restarted:      s.dir.ElectionState().Epoch > 0,
 		leaderContact:  -1,
 		currentAt:      -1,
 		lastLeaderSeen: s.now(),

@@ -141,7 +141,12 @@ func (l *Loop) ownLoad() *wire.ReaderLoad {
 	if l.replica.Stopping() {
 		capacity = 0
 	}
-	return &wire.ReaderLoad{ID: l.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
+
+	load := &wire.ReaderLoad{ID: l.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
+	if uptime := time.Duration(l.now()); l.restarted && uptime < readers.Warmup {
+		load.Warmup = readers.Warmup - uptime
+	}
+	return load
 }
 
 // resetPool forgets the pool of an earlier epoch.
@@ -246,12 +251,17 @@ func (l *Loop) poolFor(id raft.NodeID) []wire.ReaderLoad {
 }
 
 func (l *Loop) usePool(leader raft.NodeID, voters raft.VoterSet, loads []wire.ReaderLoad) {
+	now := l.now()
 	var pool []readers.Member
 	for _, load := range loads {
 		_, votes := voters.ByID(load.ID)
-		pool = append(pool, readers.Member{
+		m := readers.Member{
 			ID: load.ID, Rack: l.members.byID[load.ID].Rack, Voter: votes, Readers: int(load.Readers), Capacity: int(load.Capacity),
-		})
+		}
+		if load.Warmup > 0 {
+			m.WarmupEnd = now.Add(load.Warmup)
+		}
+		pool = append(pool, m)
 	}
-	l.readers.SetPool(l.now(), leader, pool)
+	l.readers.SetPool(now, leader, pool)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/readers"
 )
 
 const readersTopic = "__cluster_metadata"
@@ -177,6 +178,7 @@ func followThePool(t *testing.T, addReaders func(*audience)) {
 		a.expect(45*time.Second, spread{1000: 6})
 
 		q.Members[4].Start()
+		time.Sleep(readers.Warmup)
 		a.expect(time.Minute, spread{1000: 3, 1001: 3})
 
 		for _, voter := range q.Members[:3] {
@@ -189,6 +191,7 @@ func followThePool(t *testing.T, addReaders func(*audience)) {
 		a.expect(45*time.Second, spread{leader.ID: 6})
 
 		q.Members[5].Start()
+		time.Sleep(readers.Warmup)
 		a.expect(time.Minute, spread{1002: 6})
 
 		leader.Stop()

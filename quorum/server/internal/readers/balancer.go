@@ -228,7 +228,10 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	if arrived && !leads && !mustLeave && !f.Unplaced {
 		return raft.None // another member has just sent the reader here, so keep it
 	}
-	best, ok := b.best(now, r, f)
+	best, ok := b.best(now, r, f, skipWarmingUp)
+	if !ok && mustLeave {
+		best, ok = b.best(now, r, f, allowWarmingUp)
+	}
 	if !ok {
 		return raft.None
 	}
@@ -307,13 +310,13 @@ func (c choice) isDueFrom(readers int) bool {
 	return float64(readers) > mean && readers-c.readers >= 2+int(mean/10)
 }
 
-func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok bool) {
+func (b *Balancer) best(now raft.Instant, r *reader, f Fetch, policy warmupPolicy) (best choice, ok bool) {
 	for _, m := range b.pool.members {
 		readers, rank := m.readers(now), b.rank(m.Member, f)
 		if m.ID == b.self || readers >= m.Capacity || rank == never || ok && rank > best.rank || !f.Reaches(m.ID) {
 			continue
 		}
-		if b.knowledge(now, r, f, m.ID) == pending {
+		if b.knowledge(now, r, f, m.ID) == pending || (policy == skipWarmingUp && b.warmsUp(now, m.Member, f)) {
 			continue
 		}
 		if !ok || rank < best.rank {

@@ -13,6 +13,7 @@
 //     member of its standby connection. A stopping member serves a Table that has none while it connects (see drain.go).
 //   - Apart from that, a follower keeps the readers that an election has left there, unless the mode or their rack names the leader.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
+//   - A member that has just restarted is sent only Tables, unless it leads or is the only choice (see warmup.go).
 //   - A client that may stall on a redirect stays at the leader, unless it is full or outside the client's rack (see refresh.go).
 //   - A client that would wait for a member that has gone reads at the leader whenever that has room (see sticky.go).
 //

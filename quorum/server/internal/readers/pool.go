@@ -13,6 +13,7 @@ type Member struct {
 	Rack              string
 	Voter             bool
 	Readers, Capacity int
+	WarmupEnd         raft.Instant // see Warmup; 0 for none
 }
 
 // reportDelay is the longest time until a redirected reader shows in its new member's count.
