@@ -33,6 +33,7 @@ var embeddedStory = []step{
 	{"see it in kubectl get mq", (*demo).look},
 	{"scale: only observers come and go", (*demo).scale},
 	{"start quorum sync, which keeps keys as files", (*demo).startSync},
+	{"change a file", (*demo).changeFile},
 	{"roll: a new image, while files follow", (*demo).rollWithFiles},
 	{"evict two voters at once", (*demo).evict},
 	{"delete the leader's pod by hand", (*demo).deleteLeader},
@@ -48,9 +49,16 @@ members' TLS connections and files. But no container runs and no image is pulled
 
 `
 	embeddedEpilogue = `
-The Pods were simulated, and the cluster has been removed. Next:
+The Pods were simulated, and the cluster has been removed. To change a file yourself, start
+"go run ./quorum dev", and paste its export lines and these commands into a second terminal:
 
-  go run ./quorum dev    runs a quorum that you can write to
+  go run ./quorum put shop/banner.txt 'Everything is half price'
+  go run ./quorum sync shop/ dist/shop --once    # without --once, it keeps the files current
+  cat dist/shop/banner.txt
+
+Next:
+
+  docs/recipes.md        goes from git push to a file in a Pod
   docs/tutorial.md       leads you through the same steps on a cluster with real Pods
   docs/go.md             shows how your own Go tests can use this simulated cluster
 `
@@ -168,5 +176,5 @@ func (d *demo) startSync(ctx context.Context) (string, error) {
 	if err := apply(map[string]string{"routes.yaml": "shop.example.com"}); err != nil {
 		return "", err
 	}
-	return "quorum apply wrote the key routes/routes.yaml, and quorum sync wrote its file", d.AwaitFile(ctx, "files/routes.yaml", "shop.example.com")
+	return "quorum apply wrote the key routes/routes.yaml, and quorum sync wrote its file", d.AwaitFile(ctx, routesFile, "shop.example.com")
 }

@@ -59,6 +59,7 @@ var story = []step{
 	{"see it in kubectl get mq", (*demo).look},
 	{"scale: only observers come and go", (*demo).scale},
 	{"start a sidecar that keeps keys as files", (*demo).StartSidecar},
+	{"change a file", (*demo).changeFile},
 	{"roll: a new image, while files follow", (*demo).rollWithFiles},
 	{"evict two voters at once", (*demo).evict},
 	{"delete the leader's pod by hand", (*demo).deleteLeader},

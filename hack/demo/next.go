@@ -46,12 +46,14 @@ func (d *demo) next(kubectl, cleanup string) {
 		admin = " --command-config /ops/admin.properties"
 	}
 	quorum := fmt.Sprintf("%s exec -n %s %s -- /quorum", kubectl, d.Namespace, pod)
+	onNode := strings.TrimSuffix(kubectl, "kubectl") // this program runs where kubectl does
+	readFile := fmt.Sprintf("%scat %s/%s", onNode, d.Files.Root, routesFile)
 	fmt.Fprintf(d.Out, `
 The quorum runs on. Three things to try:
 
-# append a record, and read it back
-%[1]s append greeting hello --bootstrap %[2]s-bootstrap:9092%[5]s
-%[1]s read --bootstrap %[2]s-bootstrap:9092%[5]s | tail -n 1
+# change a file, and read it in the application's Pod (from its node, because the image has no cat)
+%[1]s put routes/routes.yaml $'hello.example.com\n' --bootstrap %[2]s-bootstrap:9092%[5]s
+%[8]s
 
 # move the leader: appends pause for some milliseconds, and none is lost
 %[1]s handoff --bootstrap-controller %[2]s-0.%[2]s-peers:9093%[6]s
@@ -61,5 +63,5 @@ The quorum runs on. Three things to try:
 %[3]s get mq %[2]s -n %[4]s --watch
 
 %[7]s removes all of it.
-`, quorum, d.Name, kubectl, d.Namespace, user, admin, cleanup)
+`, quorum, d.Name, kubectl, d.Namespace, user, admin, cleanup, readFile)
 }

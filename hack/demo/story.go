@@ -292,7 +292,7 @@ func (d *demo) rollWithFiles(ctx context.Context) (string, error) {
 			host := fmt.Sprintf("shop-%d.example.com", changes)
 			err := apply(map[string]string{"routes.yaml": host})
 			if err == nil {
-				err = d.AwaitFile(ctx, "files/routes.yaml", host)
+				err = d.AwaitFile(ctx, routesFile, host)
 			}
 			if err != nil {
 				ended <- err

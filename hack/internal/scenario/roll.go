@@ -89,7 +89,7 @@ func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string
 		return "", fmt.Errorf("status.rollout.lastHandoff describes another handoff: %+v", *h)
 	}
 	if h.WriteGap != nil {
-		words = fmt.Sprintf(", of the %s %d ms", h.MeasuredBy, h.WriteGap.Milliseconds())
+		words = fmt.Sprintf("; the members measured a write pause of %d ms", h.WriteGap.Milliseconds())
 	}
 	if !named {
 		words += fmt.Sprintf("; voter %d was named and voter %d won", h.To, leader.NodeID)
