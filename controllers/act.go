@@ -181,7 +181,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.DeleteBackupPod:
 		return s.backup.keepFailure(r.deleteBackupPod(ctx, s, a))
 	case plan.CreateMemberPod:
-		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.MemberPod(mq, from, a) })
+		return r.createMemberPod(ctx, s, a)
 	case plan.CheckPod:
 		return r.checkPod(ctx, s, a)
 	case plan.DeleteFormatPod:

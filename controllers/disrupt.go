@@ -23,8 +23,7 @@ import (
 // that uses all of Kubernetes' default timeout of 10 s.
 const admissionTimeout = 15 * time.Second
 
-// checkPod creates a member's next Pod as a dry run. It ignores a quota rejection, because deleting
-// the current Pod frees that quota.
+// checkPod creates a member's next Pod as a dry run.
 func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a plan.CheckPod) error {
 	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
 	defer cancel()
@@ -34,8 +33,10 @@ func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a pla
 	dryRun := "the dry run before the restart of Pod " + s.podName(a.NodeID)
 	refused, isRefused := errors.AsType[*refusal](err)
 	switch {
-	case err == nil, byQuota(err):
+	case err == nil:
 		return nil
+	case byQuota(err):
+		return s.quotaVerdict(a, refused)
 	case ctx.Err() != nil:
 		return slowAdmission(dryRun)
 	case isRefused && refused.Reason == v1alpha1.ReasonRefusedForNow:

@@ -28,6 +28,7 @@ const (
 	eventRolloutStarted        = "RolloutStarted"
 	eventRolloutCompleted      = "RolloutCompleted"
 	eventLeaderTrialCutShort   = "LeaderTrialCutShort"
+	eventRevisionRejected      = "RevisionRejected"
 	eventImageReverted         = "ImageReverted"
 	eventImageKept             = "ImageKept"
 	eventImageFromClaims       = "ImageFromClaims"

@@ -18,7 +18,8 @@ import (
 // restore the wrong point or end a restart, so the operator observes nothing, and changes only the conditions.
 // The exception is storage.whenDeleted: Retain.
 func (r *MetadataQuorumReconciler) reportInvalidSpec(ctx context.Context, mq *v1alpha1.MetadataQuorum, problem error) error {
-	finding := plan.Finding{Reason: v1alpha1.ReasonInvalidSpec, Message: problem.Error(), Stalled: true}
+	message := fmt.Sprintf("%v. Until the spec is corrected, %s", problem, plan.PodsNotRecreated)
+	finding := plan.Finding{Reason: v1alpha1.ReasonInvalidSpec, Message: message, Stalled: true}
 	next := mq.DeepCopy()
 	next.ManagedFields = nil
 	next.Status.ObservedGeneration = mq.Generation

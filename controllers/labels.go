@@ -90,7 +90,7 @@ func (s *scope) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
 func (s *scope) expectedPods() []string {
 	names := s.expected(func(m v1alpha1.MemberStatus) string { return m.Pod })
 	for _, c := range s.obs.Claims {
-		if !c.Parked {
+		if !c.Parked && c.NodeID >= 0 {
 			names = append(names, plan.PodName(s.mq.Name, c.NodeID))
 		}
 	}

@@ -179,7 +179,7 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 // retryObservation ends a reconcile whose reads have failed. That can last, and must not block drains.
 func (r *MetadataQuorumReconciler) retryObservation(ctx context.Context, mq *v1alpha1.MetadataQuorum, err error) (ctrl.Result, error) {
 	_, openErr := r.openExpiredBudgets(ctx, mq)
-	return retry(errors.Join(fmt.Errorf("observe: %w", err), openErr))
+	return retry(errors.Join(fmt.Errorf("observe (until that succeeds, %s): %w", plan.PodsNotRecreated, err), openErr))
 }
 
 // conclude reports the result of a reconcile, and schedules the next one.

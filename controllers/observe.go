@@ -58,6 +58,8 @@ type scope struct {
 	backup    backup
 
 	labels map[types.UID]map[string]string // labels to restore, by object
+	// overQuota holds each member Pod's value of annotationOverQuota, by the Pod's name.
+	overQuota map[string]string
 	// secretsHidden is true if the operator may not read the Secrets, so that obs.OwnedSecrets is incomplete.
 	secretsHidden bool
 	// earlierVolumes is the warning about the PVs of an earlier quorum with this name, or "".
@@ -215,44 +217,6 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 	return w
 }
 
-// owner classifies an object's owner.
-type owner int
-
-const (
-	ours      owner = iota
-	oldOwners       // the object belongs to a deleted MetadataQuorum of the same name
-	others
-)
-
-// ownership classifies an object by the UID in its controller reference, or by its labels if it has no
-// such reference. Retained PVCs never have one. Other objects can lose theirs through kubectl delete
-// --cascade=orphan or a restore from a backup.
-func ownership(mq *v1alpha1.MetadataQuorum, obj metav1.Object) owner {
-	ref := metav1.GetControllerOf(obj)
-	labelled := obj.GetLabels()[v1alpha1.LabelQuorum] == mq.Name && (isClaim(obj) || resources.Labelled(mq, obj))
-	switch {
-	case ref == nil && labelled:
-		return ours
-	case ref == nil:
-		return others
-	case ref.UID == mq.UID:
-		return ours
-	case ref.Kind == "MetadataQuorum" && ref.Name == mq.Name:
-		return oldOwners
-	}
-	return others
-}
-
-func isClaim(obj metav1.Object) bool {
-	switch o := obj.(type) {
-	case *corev1.PersistentVolumeClaim:
-		return true
-	case *metav1.PartialObjectMetadata:
-		return o.Kind == string(plan.KindClaim)
-	}
-	return false
-}
-
 // orphan records an object of this quorum that has lost its owner reference or a label.
 func (s *scope) orphan(kind plan.Kind, obj metav1.Object) {
 	if kind != plan.KindPod { // observePods has relabelled Pods
@@ -261,11 +225,6 @@ func (s *scope) orphan(kind plan.Kind, obj metav1.Object) {
 	if metav1.GetControllerOf(obj) == nil || s.labels[obj.GetUID()] != nil {
 		s.obs.Orphans = append(s.obs.Orphans, plan.Orphan{Kind: kind, Name: obj.GetName(), UID: obj.GetUID()})
 	}
-}
-
-// addConflict records an object with another owner.
-func (s *scope) addConflict(kind plan.Kind, obj metav1.Object) {
-	s.obs.Conflicts = append(s.obs.Conflicts, plan.Conflict{Kind: kind, Name: obj.GetName(), OldOwner: ownership(s.mq, obj) == oldOwners})
 }
 
 func (s *scope) labelled() []client.ListOption {
@@ -327,11 +286,12 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 		if s.provenClaim(pvc) {
 			s.relabelClaim(pvc)
 		}
-		c, err := resources.ReadClaim(pvc, s.mq.UID)
-		if err != nil || ownership(s.mq, pvc) != ours {
-			s.addConflict(plan.KindClaim, pvc)
+		_, mayHoldData := resources.Recognize(s.mq, plan.KindClaim, pvc)
+		if !mayHoldData || ownership(s.mq, pvc) == oldOwners {
+			s.foundForeign(pvc, false)
 			continue
 		}
+		c := s.claimFact(pvc)
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
 		if at := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == c.Name }); at >= 0 {
 			c.Resize.Since = timeOf(s.mq.Status.Members[at].ExpansionPendingSince)
@@ -344,6 +304,24 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 	return nil
 }
 
+// claimFact converts a PVC that may hold the quorum's data, even if the operator cannot use it.
+func (s *scope) claimFact(pvc *corev1.PersistentVolumeClaim) plan.Claim {
+	c, err := resources.ReadClaim(pvc, s.mq.UID)
+	if ref := metav1.GetControllerOf(pvc); ref != nil && ref.UID != s.mq.UID {
+		err = fmt.Errorf("it belongs to %s %s", ref.Kind, ref.Name)
+	}
+	if err != nil {
+		c = plan.Claim{Name: pvc.Name, UID: pvc.UID, NodeID: -1, Unusable: shortNote(err.Error())}
+		c.Owned = metav1.IsControlledBy(pvc, s.mq)
+		if id, ok := resources.NodeID(pvc.Labels); ok {
+			c.NodeID = id
+		}
+	}
+
+	c.Renamed = !resources.IsClaimName(s.mq.Name, pvc.Name)
+	return c
+}
+
 func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) error {
 	var list corev1.PodList
 	if err := s.list(ctx, &list); err != nil {
@@ -353,6 +331,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	if err != nil {
 		return err
 	}
+	s.overQuota = map[string]string{}
 	for i := range pods {
 		pod := &pods[i]
 		if pod.Name == plan.BackupPodName(s.mq.Name) {
@@ -361,7 +340,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		}
 		deselected := resources.FillInNodeID(s.mq, pod)
 		zoneUnknown := false
-		if metav1.IsControlledBy(pod, s.mq) {
+		if metav1.IsControlledBy(pod, s.mq) && ownership(s.mq, pod) == ours {
 			labels := resources.LabelsOfPod(s.mq, pod.Name)
 			zoneUnknown = !r.addZone(ctx, pod, labels)
 			s.relabel(pod, labels)
@@ -372,7 +351,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 			// The Pod has the quorum label but no node ID, so it is not the operator's. If the quorum needs its
 			// name, the attempt to create that Pod reports the conflict.
 		case ownership(s.mq, pod) != ours || !s.onOurClaim(pod):
-			s.addConflict(plan.KindPod, pod)
+			s.foundForeign(pod, s.needsPodName(pod.Name))
 			continue
 		case resources.Recovers(pod):
 			s.obs.RecoverPods = append(s.obs.RecoverPods, formatPodFact(pod, id))
@@ -383,6 +362,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 			fact.Zone, fact.ZoneUnknown = pod.Labels[corev1.LabelTopologyZone], zoneUnknown
 			fact.Deselected = deselected
 			s.obs.Pods = append(s.obs.Pods, fact)
+			s.overQuota[pod.Name] = pod.Annotations[annotationOverQuota]
 			if resources.MountsSecret(pod) {
 				s.mounting = append(s.mounting, id)
 			}
@@ -399,6 +379,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	})
 	slices.SortFunc(s.obs.FormatPods, func(a, b plan.FormatPod) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	slices.SortFunc(s.targets, func(a, b Target) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	s.obs = plan.ScreenClaims(s.obs)
 	s.obs.Revision.PlacedAlike = s.placedAlike(v1alpha1.PoolObservers)
 	s.obs.Revision.VotersPlacedAlike = s.placedAlike(v1alpha1.PoolVoters)
 	s.obs.Revision.SameQuota = s.sameQuota()
@@ -464,6 +445,15 @@ func (s *scope) onOurClaim(pod *corev1.Pod) bool {
 		slices.ContainsFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Name == resources.ClaimOf(pod) })
 }
 
+// needsPodName reports whether a PVC in use needs a Pod with this name.
+func (s *scope) needsPodName(name string) bool {
+	return slices.ContainsFunc(s.obs.Claims, func(c plan.Claim) bool {
+		formats := c.FormattedFor == "" && name == plan.FormatPodName(s.mq.Name, c.NodeID)
+		recovers := c.Recovery != nil && name == plan.RecoverPodName(s.mq.Name, c.NodeID)
+		return !c.Parked && (name == s.podName(c.NodeID) || formats || recovers)
+	})
+}
+
 // observeRevisions finds the wanted revision and the older ones.
 func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scope) error {
 	list, err := s.listRevisions(ctx)
@@ -475,9 +465,10 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	if err != nil {
 		return err
 	}
+	var foreign []metav1.Object
 	for _, rev := range revisions {
 		if ownership(s.mq, &rev) != ours || !s.revisionOfOurCluster(rev) {
-			s.addConflict(plan.KindControllerRevision, &rev)
+			foreign = append(foreign, &rev)
 			continue
 		}
 		s.revisions = append(s.revisions, rev)
@@ -505,7 +496,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 				s.orphan(plan.KindConfigMap, cm)
 			}
 		case cm.Name != plan.IdentityName(s.mq.Name):
-			s.addConflict(plan.KindConfigMap, cm)
+			foreign = append(foreign, cm)
 		}
 	}
 
@@ -513,6 +504,9 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 		return err
 	}
 	wanted := resources.RevisionName(s.mq, s.image)
+	for _, obj := range foreign {
+		s.foundForeign(obj, obj.GetName() == wanted)
+	}
 	s.obs.Revision = plan.Revision{Name: wanted, Config: config[wanted] != nil}
 	for i, rev := range s.revisions {
 		if forVoters := resources.VotersRevision(&rev); forVoters != rev.Name {

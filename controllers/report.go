@@ -369,7 +369,9 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	var voters, withoutPod, overQuota []int32
 	failures, podRevisions := map[int32]string{}, map[string]string{}
 	nodeGoneSince := map[string]time.Time{}
+	claims := map[int32]string{}
 	for _, s := range mq.Status.Members {
+		claims[s.NodeID] = s.Claim
 		if s.VolumeNodeMissingSince != nil {
 			nodeGoneSince[s.Claim] = s.VolumeNodeMissingSince.Time
 		}
@@ -390,6 +392,10 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		}
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
+	m.Claims = claims
+	m.FailingSince = timeOf(mq.Status.FailingSince)
+	stall := earlierStall(mq)
+	m.PodRejected = stall.Check == plan.CheckRequest && stall.Reason == v1alpha1.ReasonInvalidTemplate
 	m.Failures = failures
 	m.PodRevisions = podRevisions
 	m.NodeGoneSince = nodeGoneSince

@@ -5,71 +5,57 @@ import (
 	"slices"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/internal/shellquote"
 )
 
-// This file checks that the identity record, the PVCs and the spec describe the same cluster.
+// This file decides how much stops while the identity record, the PVCs and the spec disagree.
 
-// identityConflict stops all changes while it is unclear which cluster the data belongs to.
+// identityConflict keeps every later rule from acting. If only some PVCs are in doubt, it still
+// replaces the broken Pods of the other members.
 func identityConflict(o Observation) (Step, bool) {
 	if why := conflictOfIdentity(o); why != "" {
-		return stall(v1alpha1.ReasonIdentityConflict, "%s", why)
+		return stall(v1alpha1.ReasonIdentityConflict, "%s", warnOfLostPods(why))
 	}
-	return Step{}, false
+	why := firstDoubt(&o)
+	if why == "" {
+		return Step{}, false
+	}
+
+	var affected []string
+	for _, c := range o.Claims {
+		if c.Doubt != "" {
+			affected = append(affected, o.podName(c.NodeID))
+		}
+	}
+	if len(affected) > 0 {
+		why = warnOfLostPods(why, affected...)
+	}
+
+	s, ok := stall(v1alpha1.ReasonIdentityConflict, "%s", why)
+	if broken, found := replaceNonContributing(o); found && !o.hibernates() {
+		s.Actions = broken.Actions
+	}
+	return s, ok
 }
 
-// conflictOfIdentity explains why the identity record, the PVCs and the spec disagree, or returns "".
+// conflictOfIdentity explains why it is unclear which cluster the data belongs to, or returns "".
+// That also stops the routine actions.
 func conflictOfIdentity(o Observation) string {
 	if o.Unreadable != "" {
 		return o.Unreadable + "; restore its content, or delete it so that it is rebuilt from the PVCs"
 	}
-	cluster, from := o.Want.ClusterID, "spec.clusterID"
-	var planned []InitialVoter
-	if o.Identity != nil {
-		if cluster != "" && cluster != o.Identity.ClusterID {
-			return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; apply the resource again with that ID, or without one", cluster,
-				IdentityName(o.Want.Name), o.Identity.ClusterID)
-		}
-		cluster = o.Identity.ClusterID
-		from = "ConfigMap " + IdentityName(o.Want.Name)
-		planned = o.Identity.Voters
+	id := o.Identity
+	if id != nil && o.Want.ClusterID != "" && o.Want.ClusterID != id.ClusterID {
+		return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; apply the resource again with that ID, or without one",
+			o.Want.ClusterID, IdentityName(o.Want.Name), id.ClusterID)
 	}
-	for _, c := range o.Claims {
-		if c.Parked || c.Deleting {
-			continue
-		}
-		switch {
-		case c.ClusterID == "" || len(c.Initial) == 0:
-			return fmt.Sprintf("PVC %s has this quorum's label but no identity annotations. %s", c.Name, o.howToChoose(c))
-		case cluster != "" && c.ClusterID != cluster:
-			return fmt.Sprintf("PVC %s belongs to cluster %s, but %s says %s. %s", c.Name, c.ClusterID, from, cluster, o.howToChoose(c))
-		case planned != nil && !samePlan(planned, c.Initial) && !o.replanning(planned, c):
-			return fmt.Sprintf("PVC %s has a different initial voter set than %s. %s", c.Name, from, o.howToChoose(c))
-		case c.FormattedFor != "" && c.FormattedFor != c.UID && !c.Accepted:
-			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), "+
-				"so its data may be out of date. If it is the latest, is in its original namespace, and no other copy is running: %s. "+
-				"If not, retire the PVC: %s",
-				c.Name, c.UID, c.FormattedFor,
-				shellquote.Command("kubectl annotate pvc -n %s -l %s=%s %s=true",
-					o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored),
-				shellquote.Command("kubectl annotate pvc -n %s %s %s=%s", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked, ParkedReplaced))
-		}
-		if o.Identity != nil && o.Identity.Sealed {
-			for _, v := range o.Identity.Voters {
-				if v.Claim == c.Name && v.ClaimUID != c.UID && !c.acceptedCopy() {
-					return fmt.Sprintf("PVC %s is not the one recorded in ConfigMap %s, so it was recreated or restored outside the "+
-						"operator. %s", c.Name, IdentityName(o.Want.Name), o.howToChoose(c))
-				}
-			}
-		}
-		if o.Identity == nil && planned == nil {
-			// There is no identity record, so compare the remaining PVCs with this first one.
-			cluster = c.ClusterID
-			from = "PVC " + c.Name
-			planned = c.Initial
-		}
+
+	// Without any voter's original PVC, everything may have been restored, including the identity record
+	// and the PVCs that have no mark.
+	beyondDoubt := func(c Claim) bool { return c.original() && c.Doubt == "" && !c.Parked }
+	if id != nil && id.Sealed && slices.ContainsFunc(o.Claims, beyondDoubt) {
+		return ""
 	}
-	return ""
+	return firstDoubt(&o)
 }
 
 // replanning reports whether a PVC's plan differs from another only because the rule replan has not finished.
@@ -77,12 +63,6 @@ func (o Observation) replanning(other []InitialVoter, c Claim) bool {
 	isSealed := o.Identity != nil && o.Identity.Sealed
 	related := reduces(c.Initial, other) || reduces(other, c.Initial)
 	return related && !isSealed && !mayHaveRun(o, c.ClusterID)
-}
-
-// howToChoose tells the user how to go on with or without a PVC that contradicts the others.
-func (o Observation) howToChoose(c Claim) string {
-	return fmt.Sprintf("The PVC may hold data. To use that data, run %s. To continue without it, run %s",
-		o.adoptCommand(), shellquote.Command("kubectl label pvc -n %s %s %s-", o.Want.Namespace, c.Name, v1alpha1.LabelQuorum))
 }
 
 // acceptedCopy reports whether a user has confirmed that the PVC is a good copy of a formatted one.

@@ -18,6 +18,7 @@ func (m *model) reconcile(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
 	m.checkAdvice(s.Message)
+	m.checkCopies(s)
 	m.checkUpdate(o, s)
 	m.checkLeaderless(s)
 	m.checkAges(o, s)
@@ -35,8 +36,10 @@ func (m *model) reconcile(works int) Step {
 	m.drains.informed = o.View != nil && len(o.View.Voters) > 0
 	var results Results
 	for _, a := range s.Actions[:min(works, len(s.Actions))] {
-		switch {
+		switch a, admitted := m.admit(o, a); {
 		case !results.Admit(o, a):
+		case !admitted:
+			results.Record(a, Rejected)
 		case m.refuses != nil && m.refuses(a):
 			results.Record(a, QuotaExceeded)
 		default:
@@ -53,6 +56,9 @@ func (m *model) reconcile(works int) Step {
 		}
 	}
 	m.report(o, s, results)
+	if works == everything {
+		m.checkPodsReturn()
+	}
 	m.memory.Leaderless = m.memory.Leaderless.After(o, results)
 	var status v1alpha1.RolloutStatus
 	m.memory.Update.Write(&status)
@@ -65,7 +71,9 @@ func (m *model) reconcile(works int) Step {
 // rememberMembers keeps what the operator reads back from status.members.
 func (m *model) rememberMembers(o Observation) {
 	m.memory.Voters = nil
+	m.memory.Claims = map[int32]string{}
 	for _, member := range Members(o) {
+		m.memory.Claims[member.NodeID] = member.Claim
 		if member.Voter {
 			m.memory.Voters = append(m.memory.Voters, member.NodeID)
 		}

@@ -36,7 +36,8 @@ func stopCopy(o Observation) Step {
 		Subject: Subject{Check: "Identity"}, Reason: v1alpha1.ReasonIdentityConflict,
 		Stalled: true, ExplainsOutage: true, Again: pollQuiet,
 		Message: fmt.Sprintf("this is a copy of a quorum in namespace %[1]s, and its members would join that quorum, "+
-			"so the operator stops its Pods and keeps its PVCs. If the original is lost, you can restore it into namespace %[1]s. "+
+			"so the operator stops its Pods and keeps its PVCs, and "+PodsNotRecreated+". "+
+			"If the original is lost, you can restore it into namespace %[1]s. "+
 			"For a new quorum or a clone (spec.restore.from) in this namespace, first delete the copy's PVCs. "+
 			"You may keep them only if the original is gone for good. To free this namespace, then run: %[2]s",
 			o.CopiedFrom, deleteLeftovers),

@@ -18,6 +18,9 @@
 // It closes a PDB while clients cannot reach a replaced Pod (drain.go), and maintains the members' Services (services.go).
 // A terminating Pod leaves those Services (terminating.go).
 // These actions do not depend on the rules, and never stop a running voter.
+// While a PVC is in doubt (doubt.go), they change no PVC, and create no Pod on that one. While the
+// cluster's identity is in doubt (conflict.go), they stop. A missing Pod that cannot get the revision
+// in the spec gets a working one (fallback.go).
 //
 // # Rules
 //
@@ -26,7 +29,7 @@
 // A copy from another namespace is only stopped (copy.go).
 // Otherwise the first rule that applies decides, so the order is the policy:
 //
-//	identityConflict        PVCs, identity record and spec disagree: change nothing
+//	identityConflict        PVCs, identity record and spec disagree: at most replace broken Pods
 //	acceptRestored          a user has accepted restored PVCs: record them
 //	handBack                a revert: move leadership to a voter that runs the revision in the spec
 //	replaceNonContributing  recreate Pods that have terminated, or are outdated and cannot start

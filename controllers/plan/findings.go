@@ -134,7 +134,7 @@ func Conclude(o Observation, step Step, out Outcome) Finding {
 	if out.FailsTooLong || unexplained {
 		f.rejected.Stalled, f.failed.Stalled = f.rejected.Reason != "", f.failed.Reason != ""
 	}
-	return f.first()
+	return withLostPods(o, out.Results, f.first())
 }
 
 func (s Step) finding() Finding {

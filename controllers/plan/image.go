@@ -66,7 +66,7 @@ func recordImage(o Observation) []Action {
 			acts = append(acts, RecordImage{Claim: c.Name, UID: c.UID, Record: record})
 		}
 	}
-	if len(acts) > 0 && conflictOfIdentity(o) != "" {
+	if len(acts) > 0 && (conflictOfIdentity(o) != "" || firstDoubt(&o) != "") {
 		return nil
 	}
 	return acts

@@ -87,7 +87,7 @@ func membersOf(o *Observation, ids []int32) []member {
 		if j := slices.IndexFunc(o.Identity.Voters, func(v InitialVoter) bool { return v.NodeID == id }); j >= 0 {
 			m.initial = &o.Identity.Voters[j]
 		}
-		m.claim = voterClaim(o.Claims, m)
+		m.claim = voterClaim(o.Claims, id)
 	}
 	return ms
 }
@@ -98,22 +98,14 @@ func sortedSet(ids []int32) []int32 {
 	return slices.Compact(ids)
 }
 
-// voterClaim returns the member's initial PVC if that still exists, and otherwise its replacement.
-func voterClaim(claims []Claim, m *member) *Claim {
-	var found *Claim
+// voterClaim returns the PVC that is not parked. ScreenClaims has left at most one.
+func voterClaim(claims []Claim, id int32) *Claim {
 	for i := range claims {
-		c := &claims[i]
-		if c.NodeID != m.id || c.Parked {
-			continue
-		}
-		if m.initial != nil && c.Name == m.initial.Claim {
+		if c := &claims[i]; c.NodeID == id && !c.Parked {
 			return c
 		}
-		if found == nil {
-			found = c
-		}
 	}
-	return found
+	return nil
 }
 
 func observerMembers(o Observation) []member {
@@ -133,9 +125,6 @@ func observerSlots(o Observation) []*Claim {
 		if c.NodeID < v1alpha1.FirstObserverID || c.Parked {
 			continue
 		}
-		if n := len(slots); n > 0 && slots[n-1].NodeID == c.NodeID {
-			continue
-		}
 		slots = append(slots, c)
 	}
 	return slots
@@ -143,9 +132,9 @@ func observerSlots(o Observation) []*Claim {
 
 // mayRun reports whether the member may start. None may before the seal, not even a voter that replan is dropping.
 // An initial voter must also wait until its PVC is recorded as formatted, or it would generate a directory ID other
-// than the planned one.
+// than the planned one. No member starts on a PVC that is in doubt, or whose acceptance is not recorded yet.
 func (m member) mayRun(o Observation) bool {
-	if o.Identity == nil || !o.Identity.Sealed {
+	if o.Identity == nil || !o.Identity.Sealed || m.claim.Doubt != "" || m.claim.restored() {
 		return false
 	}
 	if m.initial == nil || m.claim.Name != m.initial.Claim {
@@ -215,9 +204,9 @@ func (o Observation) onOldRevision(p *Pod) bool {
 }
 
 // revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
-// or "" while it is being stored.
+// or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions.
 //
-// If the wanted revision is invalid or has not run successfully yet, the member gets an older revision
+// If the wanted revision has not run successfully yet, the member gets an older revision
 // that a voter still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to
 // a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
 // revision; tried is true for the others. A member whose node the wanted revision excludes keeps the one that it had.
@@ -225,35 +214,21 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 	if last := cmp.Or(revisionToStay(o, m), revisionBeforeAddressChange(o, m)); last != "" {
 		return last
 	}
-	wanted, fallback := o.Revision.Name, fallbackRevision(o)
+	wanted, fallback := o.Revision.Name, cmp.Or(servingRevisions(o)...)
 	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the fallback has
 	// the same requirements, another observer that is unschedulable is no reason to use it.
 	if m.observer && slices.Contains(o.Revision.SameQuota, fallback) {
 		o.Revision.PlacedAlike = true
 	}
 	switch {
-	case o.Revision.Invalid != "":
-		return fallback
+	case revisionUnavailable(o) && len(workingRevisions(o, m)) > 0:
+		return workingRevisions(o, m)[0]
 	case !revisionStored(o):
 		return ""
 	case !revisionFailsElsewhere(o, m) && (!tried || runs(o)):
 		return wanted
 	}
 	return cmp.Or(fallback, wanted)
-}
-
-// fallbackRevision returns the older revision for a Pod that cannot get the wanted one, or "" if there is none.
-func fallbackRevision(o Observation) string {
-	last := o.Memory.HibernatedRevision
-	if slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
-		return last
-	}
-	for _, r := range slices.Backward(o.Revisions) {
-		if r.Config != "" && (o.Revision.Invalid != "" || serves(o, r.Name)) {
-			return r.Name
-		}
-	}
-	return ""
 }
 
 // noNodeID stands for no member.
@@ -512,7 +487,7 @@ func Members(o Observation) []Member {
 	for _, m := range members(o) {
 		x := Member{NodeID: m.id, Pod: m.pod, Voter: slices.ContainsFunc(voters, func(v member) bool { return v.id == m.id })}
 		if m.claim != nil {
-			x.Claim = m.claim.Name
+			x.Claim = o.claimInStatus(m.claim)
 		}
 		if p, voter, ok := o.progress(m.id); ok {
 			x.Progress, x.Voter = &p, voter

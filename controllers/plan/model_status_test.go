@@ -3,6 +3,8 @@ package plan
 import (
 	"slices"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // This file gives the model the condition Stalled, and members that only the operator cannot reach.
@@ -17,6 +19,10 @@ type modelStatus struct {
 
 func (m *model) report(o Observation, s Step, results Results) {
 	out := Outcome{Results: results}
+	if slices.ContainsFunc(results.earlier, func(e attempt) bool { return e.result == Rejected }) {
+		out.Rejected = Finding{Subject: Subject{Check: CheckRequest}, Reason: v1alpha1.ReasonInvalidTemplate, Stalled: true}
+	}
+
 	sameSpec := m.status.want == m.want && m.status.revision == m.revision
 	if sameSpec {
 		out.WaitingSince = m.status.waitingSince

@@ -86,6 +86,8 @@ type model struct {
 	ages      ageState
 	outage    outageState // for the invariants of restarts without a leader
 
+	returns returnState // for the invariant that lost Pods return
+
 	status   modelStatus
 	conclude func(Observation, Step, Outcome) Finding // Conclude, or Conclude with a bug
 	muted    func(id int32) bool                      // the member replicates, but does not respond to the operator; may be nil
@@ -160,6 +162,7 @@ func (m *model) uid() types.UID {
 func (m *model) observe() Observation {
 	m.noteReadiness()
 	o := Observation{Now: m.now, Want: m.want, Memory: m.memory, Handoff: m.handoff}
+	o.Memory.PodRejected = m.status.Check == CheckRequest && m.status.revision == m.revision
 	if m.identity != nil {
 		id := *m.identity
 		id.Voters, id.Replacements = slices.Clone(id.Voters), slices.Clone(id.Replacements)
@@ -169,6 +172,8 @@ func (m *model) observe() Observation {
 	for _, c := range m.claims {
 		o.Claims = append(o.Claims, m.observeClaim(c))
 	}
+	o.Claims = append(o.Claims, m.returns.copies...)
+	o.Conflicts = m.returns.conflicts
 	slices.SortFunc(o.Claims, func(a, b Claim) int { return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Name, b.Name)) })
 	for _, id := range slices.Sorted(maps.Keys(m.pods)) {
 		o.Pods = append(o.Pods, m.pods[id].Pod)
@@ -183,6 +188,7 @@ func (m *model) observe() Observation {
 			o.Revisions = append(o.Revisions, OldRevision{r, types.UID(r), types.UID(r)})
 		}
 	}
+	o = ScreenClaims(o)
 	o.View = m.view()
 	o.Request, o.RecoverPods = m.request, slices.Clone(m.recoverPods)
 	for _, p := range o.Pods {

@@ -40,7 +40,7 @@ func revisionToStay(o Observation, m member) string {
 		return ""
 	}
 	last := o.Memory.PodRevisions[m.claim.Name]
-	if !slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
+	if !o.hasOldRevision(last) {
 		return ""
 	}
 	return last

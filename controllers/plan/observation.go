@@ -22,8 +22,10 @@ type Observation struct {
 	Unreadable string
 	// CopiedFrom is the other namespace from which a backup tool has restored this quorum, or "".
 	CopiedFrom string
-	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts
+	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts and Strays
 	Pods       []Pod   // member Pods, by node ID and name
+	// Strays are the PVCs that have a member's labels and are no member's, such as a user's clone.
+	Strays []Claim
 	// AdoptionClaims are the PVCs that `kubectl quorum adopt` has created and not yet given to a voter, by
 	// name. They are observed only if CreatesIdentity says so.
 	AdoptionClaims []string
@@ -172,7 +174,12 @@ type InitialVoter struct {
 type Claim struct {
 	Name   string
 	UID    types.UID
-	NodeID int32
+	NodeID int32 // -1 if its label is missing or invalid
+
+	Renamed  bool   // neither the operator nor its plugin gives a PVC such a name
+	Unusable string // why its labels, annotations or owner rule it out, or ""
+	// Doubt says why no Pod may be created on it, and what a user can do. ScreenClaims sets it.
+	Doubt string
 
 	ResourceVersion string
 	Created         time.Time
@@ -533,6 +540,12 @@ type Memory struct {
 	// WithoutPod are the members that had no Pod in the last reconcile. OverQuota are those of them whose
 	// Pod a ResourceQuota rejected. Both come from status.members.
 	WithoutPod, OverQuota []int32
+	// Claims holds the name of each member's PVC, or "", by node ID, from status.members.
+	Claims map[int32]string
+	// FailingSince is since when every reconcile has had an unsuccessful request, or zero.
+	FailingSince time.Time
+	// PodRejected is true if the quorum is stalled because admission has rejected a Pod of the current spec.
+	PodRejected bool
 	// PodRevisions holds the revision of the last Pod on each PVC, by the PVC's name, from status.members.
 	PodRevisions map[string]string
 	// NodeGoneSince holds when the operator first saw that a PVC's node is gone, by the PVC's name, from status.members.

@@ -169,7 +169,7 @@ func spareClaims(o Observation) []*Claim {
 		if !c.ofRemovedObserver() {
 			continue
 		}
-		notCopied := c.FormattedFor == "" || c.FormattedFor == c.UID
+		notCopied := !c.restored() && !c.Renamed
 		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && notCopied
 		hasVolume := !c.Deleting && !c.VolumeLost && !c.Pending
 		fits := hasVolume && o.Want.Matches(*c)

@@ -90,6 +90,7 @@ const (
 
 // Next decides what to do for an observed quorum.
 func Next(o Observation) Step {
+	o = ScreenClaims(o)
 	switch {
 	case o.Want.Deleting:
 		return Step{Reason: v1alpha1.ReasonDeleting, Message: resourceDeleting, ExplainsOutage: true, RequeueAfter: pollPaused}
@@ -103,7 +104,7 @@ func Next(o Observation) Step {
 	standing := standing(o)
 	planned := firstRule(o, standing)
 	actions := slices.Concat(writeSecrets(o, planned), Retain(o), withDrainWaits(o, standing), keepParkedPods(standing, planned.Actions),
-		backupActions(o), recordImage(o), reselectPods(o))
+		backupActions(o), recordImage(o), reselectPods(o), repeatDryRuns(o, planned))
 	actions = withoutConflicts(o, actions)
 	found := findings{
 		rule:         planned.finding(),
@@ -177,6 +178,18 @@ func standing(o Observation) []Action {
 	acts = append(acts, external(o)...)
 	acts = append(acts, revisions(o)...)
 	acts = append(acts, orphans(o)...)
+	if firstDoubt(&o) == "" {
+		acts = append(acts, maintainClaims(o)...)
+	}
+	if o.hibernates() {
+		return acts
+	}
+	return append(acts, missingPods(o)...)
+}
+
+// maintainClaims returns the routine actions that change PVCs or the set of members.
+func maintainClaims(o Observation) []Action {
+	var acts []Action
 	acts = append(acts, claimMarks(o)...)
 	acts = append(acts, recordBaseline(o)...)
 	acts = append(acts, recordDisks(o)...)
@@ -190,7 +203,6 @@ func standing(o Observation) []Action {
 	acts = append(acts, markLeaving(o)...)
 	acts = append(acts, scaleObservers(o)...)
 	acts = append(acts, scaleVoters(o)...)
-	acts = append(acts, missingPods(o)...)
 	return acts
 }
 
@@ -269,6 +281,9 @@ func revisions(o Observation) []Action {
 	for _, p := range o.FormatPods {
 		inUse[p.Revision] = true
 	}
+	for _, c := range o.Claims {
+		inUse[o.Memory.PodRevisions[c.Name]] = true
+	}
 	for i, r := range o.Revisions { // oldest first
 		if i < len(o.Revisions)-keepRevisions && !inUse[r.Name] {
 			acts = append(acts, DeleteRevision(r))
@@ -331,8 +346,8 @@ func missingPods(o Observation) []Action {
 	return acts
 }
 
-// withoutConflicts drops the actions on objects that have another owner, and all disruptive actions
-// while there is a conflict.
+// withoutConflicts drops the actions on objects that have another owner, and the disruptive actions
+// while there is a conflict. A terminated Pod is still replaced.
 func withoutConflicts(o Observation, actions []Action) []Action {
 	if len(o.Conflicts) == 0 {
 		return actions
@@ -343,7 +358,7 @@ func withoutConflicts(o Observation, actions []Action) []Action {
 		kind, name := target(o, a)
 		taken := slices.ContainsFunc(o.Conflicts, func(c Conflict) bool { return c.Kind == kind && c.Name == name })
 		_, createsIdentity := a.(CreateIdentity)
-		if Disruptive(a) || taken || (createsIdentity && awaitsCleanUp) {
+		if (Disruptive(a) && !deletesEndedPod(o, a)) || taken || (createsIdentity && awaitsCleanUp) {
 			continue
 		}
 		kept = append(kept, a)

@@ -112,7 +112,7 @@ func Judge(o Observation) Verdict {
 	}
 	v.NodeID = v.Kept.NodeID
 	for id := int32(0); v.NodeID >= v1alpha1.FirstObserverID; id++ { // an observer takes the first unused voter ID
-		c := voterClaim(o.Claims, &member{id: id})
+		c := voterClaim(o.Claims, id)
 		withoutDisk := c == nil || c.Deleting || o.unmountable(c, o.pod(id))
 		if withoutDisk && o.pod(id).idle() {
 			v.NodeID = id

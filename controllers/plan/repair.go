@@ -51,6 +51,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 	// Voters are still replaced one at a time. A Pod that is stuck terminating on a lost node does not
 	// count, because it would block the corrected spec forever.
 	leaving := voterTerminating(o)
+	var outdated Step // it goes after the terminated Pods, because its dry run may be rejected forever
 	for _, m := range members(o) {
 		p := m.pod
 		waitsItsTurn := leaving && !m.observer
@@ -61,16 +62,29 @@ func replaceNonContributing(o Observation) (Step, bool) {
 		deletion := DeletePod{Pod: p.Name, UID: p.UID, NodeID: p.NodeID}
 		switch {
 		case m.claimDeleting(): // keep the Pod: deleting it would let the PVC's deletion finish
+		case m.claim != nil && m.claim.Doubt != "": // it would get no new Pod
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), deletion)
 		case m.mayBeExcluded(): // its new Pod would get the same revision again
+		case outdated.Reason != "":
 		case cannotStart && o.outdated(p) && !o.unschedulableBeforeUpdate(m) && mayReplaceBroken(o, m):
 			acts := append(dryRunNextPod(o, m), deletion)
-			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.ErrorCode, p.Problem)), acts...)
+			outdated, _ = do(v1alpha1.ReasonReplacingBroken,
+				fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.ErrorCode, p.Problem)), acts...)
 		}
 	}
-	return Step{}, false
+	return outdated, outdated.Reason != ""
+}
+
+// deletesEndedPod reports whether an action only frees the name of a terminated Pod for its successor.
+func deletesEndedPod(o Observation, a Action) bool {
+	deletion, ok := a.(DeletePod)
+	if !ok {
+		return false
+	}
+	p, c := o.pod(deletion.NodeID), o.mounted(deletion.NodeID)
+	return c != nil && !c.Deleting && p.ended()
 }
 
 // voterTerminating reports whether a voter's Pod is shutting down and will soon be gone.

@@ -87,7 +87,7 @@ func (e attempt) blocks(o Observation, a Action) bool {
 		// was planned without that member, which may now have to test the new revision before any other does.
 		return (addsMember(o, e.action) && !freesQuota(o, a)) || waitsForQuota(o, e.action)
 	case Disruptive(a):
-		return !Optional(o, e.action, e.result) && !freesQuota(o, a)
+		return !Optional(o, e.action, e.result) && !freesQuota(o, a) && !deletesEndedPod(o, a)
 	case !createsPod || e.result == Succeeded:
 		return false
 	case restoresBudget(o, e.action):

@@ -5,13 +5,13 @@ import "slices"
 // This file applies storage.whenDeleted: Retain. That can only keep data, so neither a pause nor any stall holds it up.
 
 // Retain returns the actions that keep the PVCs and Secrets from being deleted with the quorum. It needs only the
-// observation's Want, Claims and OwnedSecrets.
+// observation's Want, Claims, Strays and OwnedSecrets.
 func Retain(o Observation) []Action {
 	if o.Want.DeleteWithQuorum {
 		return nil
 	}
 	var acts []Action
-	for _, c := range o.Claims {
+	for _, c := range slices.Concat(o.Claims, o.Strays) { // a stray may turn out to be the original
 		if c.Owned && !c.Deleting {
 			acts = append(acts, OwnClaim{Name: c.Name, UID: c.UID, Own: false})
 		}

@@ -21,10 +21,11 @@ type Security struct {
 // that Secrets exist before the Pods that mount them. A member that is already broken may be restarted
 // even if the write fails.
 func writeSecrets(o Observation, s Step) []Action {
-	if !o.Security.WritesDue || s.Reason == v1alpha1.ReasonIdentityConflict {
+	if !o.Security.WritesDue || conflictOfIdentity(o) != "" {
 		return nil
 	}
-	return []Action{WriteSecrets{Required: o.Security.MembersWaiting && s.Reason != v1alpha1.ReasonReplacingBroken}}
+	onlyRepairs := s.Reason == v1alpha1.ReasonReplacingBroken || s.Reason == v1alpha1.ReasonIdentityConflict
+	return []Action{WriteSecrets{Required: o.Security.MembersWaiting && !onlyRepairs}}
 }
 
 // securityPending keeps a quorum from being Ready until spec.security is in effect. A change that the

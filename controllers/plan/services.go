@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -196,9 +197,8 @@ func revisionBeforeAddressChange(o Observation, m member) string {
 		return ""
 	}
 
-	for _, name := range []string{fallbackRevision(o), last} {
-		stored := slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == name && r.Config != "" })
-		if stored && o.advertises(name) != o.Services.Wanted {
+	for _, name := range []string{cmp.Or(servingRevisions(o)...), last} {
+		if o.hasOldRevision(name) && o.advertises(name) != o.Services.Wanted {
 			return name
 		}
 	}

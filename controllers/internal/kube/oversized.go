@@ -34,7 +34,8 @@ const (
 
 // ErrObjectsTooLarge fails a list whose stubs stand for more bytes than one reconcile may hold.
 var ErrObjectsTooLarge = fmt.Errorf("the objects of one kind with this quorum's label %s hold more than %d MiB, so the operator leaves the quorum "+
-	"as it is. Remove that label from foreign objects, or shorten their labels and annotations", v1alpha1.LabelQuorum, listedBytesMax>>20)
+	"as it is, and lost Pods are not recreated. Remove that label from foreign objects, or shorten their labels and annotations",
+	v1alpha1.LabelQuorum, listedBytesMax>>20)
 
 // SlimForCache returns what the cache keeps of an object. It may modify the object.
 func SlimForCache(obj client.Object) client.Object {
