@@ -38,7 +38,9 @@ func ScreenClaims(o Observation) Observation {
 		}
 
 		// A member keeps a PVC that is in doubt, so that its disk does not count as lost.
-		if isBest && c.NodeID != noNodeID && (c.Doubt == "" || o.mayBeMember(c.NodeID)) {
+		hasMember := c.NodeID != noNodeID && (c.Doubt == "" || o.mayBeMember(c.NodeID))
+		deletedCopy := c.Deleting && o.Identity != nil && copyByName(&o, &c)
+		if isBest && hasMember && !deletedCopy {
 			claims = append(claims, c)
 		} else {
 			strays = append(strays, c)
@@ -100,6 +102,15 @@ func (c *Claim) original() bool { return c.FormattedFor != "" && c.FormattedFor 
 
 // restored reports whether the PVC has the mark of another one.
 func (c *Claim) restored() bool { return c.FormattedFor != "" && c.FormattedFor != c.UID }
+
+// copyByName reports whether a user has named the PVC, and nothing shows that it is a member's.
+func copyByName(o *Observation, c *Claim) bool {
+	if !c.Renamed || c.original() {
+		return false
+	}
+	pod := podOf(o.Pods, c.NodeID)
+	return o.Memory.Claims[c.NodeID] != c.Name && (pod == nil || pod.Claim != c.Name)
+}
 
 // mayBeMember reports whether a node ID has a Pod or is in the status, or the status lists no member.
 func (o Observation) mayBeMember(id int32) bool {
@@ -178,21 +189,18 @@ func (e expectedIdentity) contradiction(o *Observation, c *Claim) string {
 
 // unacceptedCopy explains why a copy cannot take the place of its missing original yet, or returns "".
 func unacceptedCopy(o *Observation, c *Claim) string {
-	pod, named := podOf(o.Pods, c.NodeID), o.Memory.Claims[c.NodeID]
-	inUse := named == c.Name || (pod != nil && pod.Claim == c.Name)
-
 	var evidence string
 	switch {
 	case c.restored():
 		evidence = fmt.Sprintf("it has UID %s, but was formatted as %s", c.UID, c.FormattedFor)
-	case c.Renamed && !c.original() && !inUse: // its original had no mark
+	case copyByName(o, c): // its original had no mark
 		evidence = "the operator gives no PVC such a name"
 	default:
 		return ""
 	}
 
 	annotate := shellquote.Command("kubectl annotate pvc -n %s %s", o.Want.Namespace, c.Name)
-	switch {
+	switch named := o.Memory.Claims[c.NodeID]; {
 	case !c.Accepted:
 		return fmt.Sprintf("PVC %s was restored or cloned (%s), so its data may be out of date. "+
 			"If it is the latest, is in its original namespace, and no other copy is running: %s. "+

@@ -109,6 +109,11 @@ func TestPVCsInDoubt(t *testing.T) {
 		"a clone that is being deleted costs no voter": {
 			o: quiet(replacedDisk, cloned(2, func(c *Claim) { c.Deleting = true })), reason: v1alpha1.ReasonUpToDate,
 		},
+		"nor is it an observer once its original is gone": {
+			o: quiet(cloned(1001), claimGone("c1001"), deletingClaim(1001), noPod(1001),
+				want(func(w *Want) { w.Observers = 1 })),
+			reason: v1alpha1.ReasonUpToDate,
+		},
 		"a parked clone is in no doubt": {
 			o: quiet(cloned(2, func(c *Claim) { c.Parked = true })), reason: v1alpha1.ReasonUpToDate,
 		},

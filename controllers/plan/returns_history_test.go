@@ -121,7 +121,7 @@ func (m *model) drawCopy(random *rand.Rand) {
 	c.Name = fmt.Sprintf("%c-copy-%s", "az"[random.IntN(2)], c.UID)
 	c.Renamed = random.IntN(4) > 0
 	c.Accepted = random.IntN(4) == 0
-	c.Deleting = random.IntN(6) == 0
+	c.Deleting = random.IntN(6) == 0 && c.Renamed // once its original is parked, only its name tells
 	m.returns.copies = append(m.returns.copies, c)
 }
 
