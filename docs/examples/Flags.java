@@ -72,8 +72,9 @@ public class Flags implements AutoCloseable {
         }
         settings.put("bootstrap.servers", Objects.requireNonNull(System.getenv("BOOTSTRAP"), "BOOTSTRAP is not set"));
         settings.put("request.timeout.ms", "2000"); // to leave a silent leader quickly: see ../clients.md
-        settings.put("socket.connection.setup.timeout.ms", "1000");
+        settings.put("socket.connection.setup.timeout.ms", "3000");
         settings.put("reconnect.backoff.ms", "1000");
+        settings.put("reconnect.backoff.max.ms", "1000");
         settings.put("auto.offset.reset", "none"); // fail if the log no longer has what we have read
         return settings;
     }

@@ -39,8 +39,10 @@ const (
 // the time when the voters elect the next one. See docs/clients.md. Add only properties that suit both
 // producers and consumers, and that old versions of librdkafka know, because it refuses unknown ones.
 // Java's reconnect backoff must exceed its metadata backoff, or a producer dials only the old leader.
+// Its setup timeout includes TLS and SASL, and so the wait at a leader that a fleet logs in to.
 const (
-	javaTimeouts       = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=1000\nreconnect.backoff.ms=1000\n"
+	javaTimeouts = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=3000\n" +
+		"reconnect.backoff.ms=1000\nreconnect.backoff.max.ms=1000\n"
 	librdkafkaTimeouts = "socket.timeout.ms=1500\n"
 )
 

@@ -7,7 +7,10 @@ import (
 
 func TestUserFilesCarryTimeouts(t *testing.T) {
 	files := UserFiles{Name: "app", Password: "secret", Bootstrap: []string{"orders:9092"}, Dir: "/etc/orders"}.Render()
-	for _, line := range []string{"request.timeout.ms=2000", "socket.connection.setup.timeout.ms=1000", "reconnect.backoff.ms=1000"} {
+	for _, line := range []string{
+		"request.timeout.ms=2000", "socket.connection.setup.timeout.ms=3000",
+		"reconnect.backoff.ms=1000", "reconnect.backoff.max.ms=1000",
+	} {
 		if got := string(files[ClientFile]); !strings.Contains(got, "\n"+line+"\n") {
 			t.Errorf("%s lacks the line %s:\n%s", ClientFile, line, got)
 		}
