@@ -18,10 +18,11 @@ import (
 )
 
 // In the scenario "audit", one process runs many independent clients of a library. It reads lines
-// "ROLE,ID,GROUP,RACK,SECONDS". The role "write" starts a producer that appends a new key whenever the
-// Unix time is a multiple of SECONDS, except while the file CLIENT_IDLE exists. "read" starts a consumer
-// at the beginning of the log, and "close" closes one. While the file CLIENT_PAUSE exists, some consumers
-// stop polling, like a slow application. CLIENT_ACQUAINTED=true makes franz-go connect to every member.
+// "ROLE,ID,GROUP,RACK,SECONDS,PHASE". The role "write" starts a producer that appends a new key
+// whenever the Unix time is PHASE milliseconds past a multiple of SECONDS, except while the file
+// CLIENT_IDLE exists. "read" starts a consumer at the beginning of the log, and "close" closes one.
+// While the file CLIENT_PAUSE exists, some consumers stop polling, like a slow application.
+// CLIENT_ACQUAINTED=true makes franz-go connect to every member.
 // hack/pods runs these programs too. The process prints:
 //
 //	ID wrote KEY            the library has reported a write as successful
@@ -146,11 +147,11 @@ func (a *audit) startClient(s *stream, rack string) {
 	case s.app.run == nil:
 		a.startOwnClient(s, id)
 	case s.role == writing:
-		fmt.Fprintf(s.app.commands, "write,%s,,,1\n", id)
+		fmt.Fprintf(s.app.commands, "write,%s,,,1,0\n", id)
 	case s.role == reading:
-		fmt.Fprintf(s.app.commands, "read,%s,,%s,0\n", id, rack)
+		fmt.Fprintf(s.app.commands, "read,%s,,%s,0,0\n", id, rack)
 	default:
-		fmt.Fprintf(s.app.commands, "read,%s,%s,%s,0\n", id, s.name, rack)
+		fmt.Fprintf(s.app.commands, "read,%s,%s,%s,0,0\n", id, s.name, rack)
 	}
 }
 
@@ -159,7 +160,7 @@ func (a *audit) closeActiveClient(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s.closed = s.last().client
-	fmt.Fprintf(s.app.commands, "close,%s,,,0\n", s.closed)
+	fmt.Fprintf(s.app.commands, "close,%s,,,0,0\n", s.closed)
 }
 
 // startOwnClient plays the scenario with quorum/client, in the test's process.

@@ -99,11 +99,13 @@ func (c *clients) checkUncachedLoad(ctx context.Context) (string, error) {
 	return result, err
 }
 
-// measure runs a step, and records the clients' pauses until the DNS cache has forgotten the replaced Pods.
+// measure runs a step, and records the clients' pauses until the DNS cache has forgotten the replaced Pods,
+// and the consumers have returned to them.
 func (c *clients) measure(name string, do func(context.Context) (string, error)) {
 	c.t.Helper()
 	c.step(name, func(ctx context.Context) (string, error) {
-		if err := c.awaitLibraries(ctx); err != nil { // an earlier step's pause must not count
+		// An earlier step's pause must not count.
+		if err := errors.Join(c.awaitConsumersReturn(ctx), c.awaitLibraries(ctx, time.Time{})); err != nil {
 			return "", err
 		}
 		for _, row := range c.rows {
@@ -116,8 +118,11 @@ func (c *clients) measure(name string, do func(context.Context) (string, error))
 		if err != nil {
 			return "", err
 		}
+
+		ended := time.Now()
 		key := strings.ReplaceAll(name, " ", "-") // the libraries print a key as one word
-		return result, errors.Join(c.awaitOpenPDBs(ctx), c.awaitLibraries(ctx), c.awaitFleet(ctx, c.fleet, key))
+		return result, errors.Join(c.awaitOpenPDBs(ctx), c.awaitConsumersReturn(ctx), c.awaitLibraries(ctx, ended),
+			c.awaitFleet(ctx, c.fleet, key))
 	})
 
 	load, err := os.ReadFile("/proc/loadavg")

@@ -3,6 +3,7 @@
 //	go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods -run TestFleet
 //	go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods -run TestUpgrade/0.6.0
 //	go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods -run TestNodeRotation -dns-cache
+//	go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods -run TestMaintenance/Service -slow-proxy
 //
 // Each test builds the image, and starts a cluster of hack/localkube that it removes at the end, unless -keep is set. If such a
 // cluster is already running, the test uses it and leaves it running. No test reads your kubeconfig.

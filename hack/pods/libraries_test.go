@@ -34,7 +34,7 @@ const notablePause = time.Second
 type library struct {
 	name       string
 	command    []string
-	copies     int  // of each kind of client, if more than one. Some pauses hit only a few clients.
+	copies     int  // multiplies its clients, if more than one. Some pauses hit only a few clients.
 	needsGroup bool // it cannot read without one
 	neverFails bool // it retries a write for longer than any pause, so a failed write fails the test
 }
@@ -52,20 +52,21 @@ func (c *clients) libraries(clientProperties string) ([]library, error) {
 		return nil, err
 	}
 
-	java := func(name, settings string, options ...string) library {
+	// A login costs a JVM much CPU time, so more copies would lengthen the pauses of all clients.
+	java := func(name, settings string, copies int, options ...string) library {
 		jvm := []string{"env", settings, "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
-		return library{name: name, command: slices.Concat(jvm, options, []string{"Client", "classic"}), copies: 3, neverFails: true}
+		return library{name: name, command: slices.Concat(jvm, options, []string{"Client", "classic"}), copies: copies, neverFails: true}
 	}
 	python := func(name, packages string) []string {
 		return []string{"env", "PYTHONPATH=" + packages, os.Getenv("CLIENTS_PYTHON"), "hack/interop/clients/audit.py", name}
 	}
 	const goClients, nodeClients = "dist/demo/clients", "hack/interop/clients/audit.js"
 	return []library{
-		java("Java", "CLIENT_SETTINGS="),
-		java("Java with client.properties", timeouts),
-		java("Java with client.properties and a JVM cache of 1 s", timeouts, "-Djava.security.properties="+shortCache),
-		{name: "librdkafka", command: python("librdkafka", ""), copies: 2, neverFails: true},
-		{name: "franz-go", command: []string{goClients, "franz-go"}, copies: 2},
+		java("Java", "CLIENT_SETTINGS=", 3),
+		java("Java with client.properties", timeouts, 1),
+		java("Java with client.properties and a JVM cache of 1 s", timeouts, 1, "-Djava.security.properties="+shortCache),
+		{name: "librdkafka", command: python("librdkafka", ""), copies: 3, neverFails: true},
+		{name: "franz-go", command: []string{goClients, "franz-go"}, copies: 3},
 		{name: "sarama", command: []string{goClients, "sarama"}},
 		{name: "kafka-go", command: []string{goClients, "kafka-go"}},
 		{name: "kafkajs", command: []string{"node", nodeClients, "kafkajs"}, needsGroup: true},
@@ -100,30 +101,35 @@ func (c *clients) startLibraries(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, l := range all {
-		if err := c.startLibrary(ctx, l, env, logger); err != nil {
+	for i, l := range all {
+		if err := c.startLibrary(ctx, l, float64(i)/float64(len(all)), env, logger); err != nil {
 			return "", fmt.Errorf("start %s: %w", l.name, err)
 		}
 	}
-	return fmt.Sprintf("%d clients write and read; %s has their errors and pauses", len(c.streams), output.Name()), c.awaitLibraries(ctx)
+	return fmt.Sprintf("%d clients write and read; %s has their errors and pauses", len(c.streams), output.Name()), c.awaitLibraries(ctx, time.Time{})
 }
 
-// startLibrary starts a process with consumers, and with producers that write every second and every 8 s.
-func (c *clients) startLibrary(ctx context.Context, l library, env []string, logger *log.Logger) error {
+// startLibrary starts a process with consumers, and with producers that write every 1, 8 and 60 s.
+// An address may drop packets for only a second, so the producers of a kind are spread evenly over
+// their interval. shift, a fraction of their distance, sets them apart from those of other libraries.
+func (c *clients) startLibrary(ctx context.Context, l library, shift float64, env []string, logger *log.Logger) error {
 	streams := map[string]*stream{}
 	var input strings.Builder
 	for _, kind := range []struct {
-		name, role string
-		seconds    int
+		name, role      string
+		seconds, copies int
 	}{
-		{name: "producer", role: "write", seconds: 1},
-		{name: "consumer", role: "read"},
-		{name: "producer every 8 s", role: "write", seconds: 8},
+		{name: "producer", role: "write", seconds: 1, copies: 1},
+		{name: "consumer", role: "read", copies: 1},
+		{name: "producer every 8 s", role: "write", seconds: 8, copies: 2},
+		{name: "producer every 60 s", role: "write", seconds: 60, copies: 3},
 	} {
 		var meters []gapMeter
-		for range max(l.copies, 1) {
+		interval, copies := time.Duration(kind.seconds)*time.Second, kind.copies*max(l.copies, 1)
+		for i := range copies {
+			phase := time.Duration((float64(i) + shift) / float64(copies) * float64(interval)).Truncate(time.Millisecond)
 			id := fmt.Sprint("client-", len(c.streams))
-			streams[id] = &stream{library: l, kind: kind.name, interval: time.Duration(kind.seconds) * time.Second}
+			streams[id] = &stream{library: l, kind: kind.name, interval: interval, phase: phase}
 			c.streams = append(c.streams, streams[id])
 			meters = append(meters, streams[id])
 
@@ -131,7 +137,7 @@ func (c *clients) startLibrary(ctx context.Context, l library, env []string, log
 			if l.needsGroup {
 				group = id
 			}
-			fmt.Fprintf(&input, "%s,%s,%s,,%d\n", kind.role, id, group, kind.seconds)
+			fmt.Fprintf(&input, "%s,%s,%s,,%d,%d\n", kind.role, id, group, kind.seconds, phase.Milliseconds())
 		}
 		c.addRow(l.name+": "+kind.name, meters...)
 	}
@@ -172,16 +178,40 @@ func (c *clients) startLibrary(ctx context.Context, l library, env []string, log
 	return err
 }
 
-// awaitLibraries waits until every client has written or read another record, which ends its current pause.
-func (c *clients) awaitLibraries(ctx context.Context) error {
+// awaitLibraries waits until every client has written or read a record after since, and has ended its
+// current pause.
+func (c *clients) awaitLibraries(ctx context.Context, since time.Time) error {
 	began := time.Now()
 	return c.Wait(ctx, 6*time.Minute, func(context.Context) (string, error) { // most refresh their metadata after five
 		for _, s := range c.streams {
-			if s.progress().last.Before(began) {
+			if last := s.progress().last; last.Before(since) || s.dueAfter(last).Before(began) {
 				return fmt.Sprint(s, " to continue"), nil
 			}
 		}
 		return "", nil
+	})
+}
+
+// consumersReturnAfter is the minute in which a restarted member gets no Kafka consumers, plus the
+// time that the others need to send them there.
+const consumersReturnAfter = 70 * time.Second
+
+// awaitConsumersReturn waits until the libraries' consumers have been sent to the restarted members.
+func (c *clients) awaitConsumersReturn(ctx context.Context) error {
+	if len(c.streams) == 0 {
+		return nil
+	}
+
+	return c.Wait(ctx, 2*consumersReturnAfter, func(ctx context.Context) (string, error) {
+		pods, err := c.Members(ctx)
+		for name, pod := range pods {
+			for _, container := range pod.Status.ContainerStatuses {
+				if running := container.State.Running; running == nil || time.Since(running.StartedAt.Time) < consumersReturnAfter {
+					return name + " to take consumers again", nil
+				}
+			}
+		}
+		return "", err
 	})
 }
 
@@ -229,6 +259,7 @@ type stream struct {
 	library  library
 	kind     string
 	interval time.Duration // between a producer's writes; 0 for a consumer
+	phase    time.Duration // of its writes within the interval
 	reported progress
 }
 
@@ -241,6 +272,14 @@ type progress struct {
 func (s *stream) String() string { return s.library.name + ": " + s.kind }
 
 func (s *stream) writes() bool { return s.interval > 0 }
+
+// dueAfter returns when the pause begins that follows a write or a record.
+func (s *stream) dueAfter(last time.Time) time.Time {
+	if !s.writes() {
+		return last
+	}
+	return last.Add(-s.phase).Truncate(s.interval).Add(s.interval + s.phase)
+}
 
 func (s *stream) progress() progress {
 	s.mu.Lock()
@@ -258,10 +297,7 @@ func (s *stream) add(now time.Time, event string) (remark string) {
 		return event
 	}
 
-	due := p.last
-	if s.writes() {
-		due = p.last.Truncate(s.interval).Add(s.interval)
-	}
+	due := s.dueAfter(p.last)
 	p.keys = append(p.keys, words[1])
 	p.last = now
 	if len(p.keys) == 1 {

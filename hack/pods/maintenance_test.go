@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -16,13 +17,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 )
 
-var drains = flag.Int("drains", 5, "how many nodes TestMaintenance drains")
+var (
+	drains    = flag.Int("drains", 5, "how many nodes TestMaintenance drains")
+	slowProxy = flag.Bool("slow-proxy", false, "in TestMaintenance, kube-proxy writes its rules only every 10 s")
+)
 
 // TestMaintenance takes the sample quorum through a rolling update and several drains, behind a warm DNS
 // cache, while every client library writes and reads with its default timeouts. It checks the records and
@@ -32,6 +37,9 @@ func TestMaintenance(t *testing.T) {
 		t.Run(address, func(t *testing.T) {
 			onPods(t, func(s *suite) {
 				c := s.formUnderAllLibraries(address)
+				if *slowProxy {
+					s.step("kube-proxy becomes slow", s.slowDownProxy)
+				}
 				c.measure("update", s.updateInOrder)
 				for round := range *drains {
 					s.step("the leader shares its node with an observer", s.moveObserverToLeader)
@@ -79,6 +87,37 @@ func (s *suite) warmDNSCache(ctx context.Context) (string, error) {
 		}
 	}))
 	return fmt.Sprintf("%d names are looked up every second", len(names)), nil
+}
+
+// slowDownProxy makes kube-proxy write its rules every 10 s until the test ends, as on GKE without
+// Dataplane V2. After a quiet time it would write them at once, so a Service keeps changing.
+func (s *suite) slowDownProxy(ctx context.Context) (string, error) {
+	const restart = "hack/localkube/restart-proxy"
+	s.t.Cleanup(func() {
+		if out, err := exec.Command(restart).CombinedOutput(); err != nil {
+			s.t.Errorf("%s: %v\n%s", restart, err, out)
+		}
+	})
+	// The flag also applies to the mode nftables.
+	if _, err := s.Show(exec.CommandContext(ctx, restart, "--iptables-min-sync-period=10s")); err != nil {
+		return "", err
+	}
+
+	service := &corev1.Service{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, GenerateName: "changing-"},
+		Spec:       corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 1}}},
+	}
+	if err := s.Kube.Create(ctx, service); err != nil {
+		return "", err
+	}
+	s.t.Cleanup(every(2*time.Second, func() {
+		patch := client.MergeFrom(service.DeepCopy())
+		service.Spec.Ports[0].Port++
+		if err := s.Kube.Patch(s.t.Context(), service, patch); err != nil && s.t.Context().Err() == nil {
+			s.t.Errorf("change Service %s: %v", service.Name, err)
+		}
+	}))
+	return "it writes its rules every 10 s, and a Service changes every 2 s", nil
 }
 
 // addressAgeMin is the default of --dns-cache-ttl, less the error of a timeline and of Kubernetes' timestamps.

@@ -15,7 +15,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /** One client of the scenario "audit", which audit_clients_test.go describes. */
-record Audit(Properties settings, String topic, String role, String id, long intervalMs) implements Runnable {
+record Audit(Properties settings, String topic, String role, String id, long intervalMs, long phaseMs) implements Runnable {
     static final Set<String> closed = ConcurrentHashMap.newKeySet();
 
     static void serve(Properties common, String protocol, String topic) {
@@ -34,7 +34,7 @@ record Audit(Properties settings, String topic, String role, String id, long int
                 settings.put("group.id", group);
                 settings.put("group.protocol", protocol);
             }
-            new Thread(new Audit(settings, topic, role, id, 1000 * Long.parseLong(fields[4]))).start();
+            new Thread(new Audit(settings, topic, role, id, 1000 * Long.parseLong(fields[4]), Long.parseLong(fields[5]))).start();
         }
     }
 
@@ -54,7 +54,7 @@ record Audit(Properties settings, String topic, String role, String id, long int
     void write() throws InterruptedException {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             while (true) {
-                Thread.sleep(intervalMs - System.currentTimeMillis() % intervalMs);
+                Thread.sleep(intervalMs - (System.currentTimeMillis() - phaseMs) % intervalMs);
                 waitWhileExists("CLIENT_IDLE");
 
                 String key = id + "/" + System.currentTimeMillis();

@@ -17,7 +17,7 @@ import (
 // audited is one client of the scenario "audit", which audit_clients_test.go describes.
 type audited struct {
 	role, id, group, rack string
-	interval              time.Duration
+	interval, phase       time.Duration
 }
 
 func serveAudit(library string) {
@@ -28,7 +28,10 @@ func serveAudit(library string) {
 
 	for commands := bufio.NewScanner(os.Stdin); commands.Scan(); {
 		fields := strings.Split(commands.Text(), ",")
-		a := audited{role: fields[0], id: fields[1], group: fields[2], rack: fields[3], interval: must(time.ParseDuration(fields[4] + "s"))}
+		a := audited{
+			role: fields[0], id: fields[1], group: fields[2], rack: fields[3],
+			interval: must(time.ParseDuration(fields[4] + "s")), phase: must(time.ParseDuration(fields[5] + "ms")),
+		}
 		if a.role == "close" {
 			closers[a.id]()
 			continue
@@ -48,7 +51,7 @@ func serveAudit(library string) {
 
 func (a audited) write(send func(key []byte) error) error {
 	for {
-		time.Sleep(time.Until(time.Now().Truncate(a.interval).Add(a.interval)))
+		time.Sleep(time.Until(time.Now().Add(-a.phase).Truncate(a.interval).Add(a.interval + a.phase)))
 		waitWhileExists("CLIENT_IDLE")
 
 		key := fmt.Sprint(a.id, "/", time.Now().UnixMilli())

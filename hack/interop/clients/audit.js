@@ -7,9 +7,9 @@ const { login, settings } = require('./common')
 const [, , library, servers, topic] = process.argv
 const describe = e => [e.message, ...[e.errors?.at(-1), e.cause].filter(Boolean).map(describe)].join(': ')
 
-async function write(id, intervalMs, send) {
+async function write(id, { intervalMs, phaseMs }, send) {
   for (;;) {
-    await sleep(intervalMs - (Date.now() % intervalMs))
+    await sleep(intervalMs - ((Date.now() - phaseMs) % intervalMs))
     if (existsSync(process.env.CLIENT_IDLE)) continue
     const key = `${id}/${Date.now()}`
     await send(Buffer.from(key)).then(() => console.log(id, 'wrote', key), e => console.log(id, 'error', describe(e)))
@@ -21,13 +21,13 @@ async function received(id, { key, offset }) {
   while (existsSync(process.env.CLIENT_PAUSE)) await sleep(200)
 }
 
-async function kafkajs({ role, id, group, rack, intervalMs, closed }) {
+async function kafkajs({ role, id, group, rack, schedule, closed }) {
   const { Kafka, KafkaJSNonRetriableError, logLevel } = require('kafkajs')
   const kafka = new Kafka({ brokers: servers.split(','), logLevel: logLevel.ERROR, ...login, ...settings })
   if (role === 'write') {
     const producer = kafka.producer({ idempotent: true, ...settings })
     await producer.connect()
-    return write(id, intervalMs, key => producer.send({ topic, messages: [{ key, value: key }] }))
+    return write(id, schedule, key => producer.send({ topic, messages: [{ key, value: key }] }))
   }
 
   const consumer = kafka.consumer({ groupId: group, rackId: rack, ...settings })
@@ -45,13 +45,13 @@ async function kafkajs({ role, id, group, rack, intervalMs, closed }) {
   if (!closing) throw error
 }
 
-async function platformatic({ role, id, group, rack, intervalMs, closed }) {
+async function platformatic({ role, id, group, rack, schedule, closed }) {
   const { Consumer, Producer } = require('@platformatic/kafka')
   const secure = login && { tls: login.ssl, sasl: { ...login.sasl, mechanism: 'SCRAM-SHA-512' } }
   const options = { clientId: id, bootstrapBrokers: servers.split(','), ...secure }
   if (role === 'write') {
     const producer = new Producer({ ...options, idempotent: true })
-    return write(id, intervalMs, key => producer.send({ messages: [{ topic, key, value: key }] }))
+    return write(id, schedule, key => producer.send({ messages: [{ topic, key, value: key }] }))
   }
 
   const consumer = new Consumer({ ...options, groupId: group, ...(rack && { clientRack: rack }) })
@@ -70,13 +70,13 @@ async function platformatic({ role, id, group, rack, intervalMs, closed }) {
 
 const closers = new Map()
 createInterface({ input: process.stdin }).on('line', async command => {
-  const [role, id, group, rack, seconds] = command.split(',')
-  const intervalMs = 1000 * Number(seconds)
+  const [role, id, group, rack, seconds, phase] = command.split(',')
+  const schedule = { intervalMs: 1000 * Number(seconds), phaseMs: Number(phase) }
   if (role === 'close') return closers.get(id)()
 
   let open = true
   const closed = new Promise(resolve => closers.set(id, resolve)).then(() => { open = false })
   for (; open; await sleep(1000)) {
-    await { kafkajs, platformatic }[library]({ role, id, group, rack, intervalMs, closed }).catch(e => console.log(id, 'failed', describe(e)))
+    await { kafkajs, platformatic }[library]({ role, id, group, rack, schedule, closed }).catch(e => console.log(id, 'failed', describe(e)))
   }
 })

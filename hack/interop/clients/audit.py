@@ -29,10 +29,11 @@ class Client:
     group: str
     rack: str
     interval: int
+    phase: float
 
     def write(self, send: Callable[[bytes], object]) -> NoReturn:
         while True:
-            time.sleep(self.interval - time.time() % self.interval)
+            time.sleep(self.interval - (time.time() - self.phase) % self.interval)
             if exists("CLIENT_IDLE"):
                 continue
             key = f"{self.id}/{time.time_ns()}"
@@ -154,8 +155,8 @@ if library == "kafka-python" and module.__version__.startswith("3."):
     lock_kafka_python_caches()
 
 for command in sys.stdin:
-    role, name, group, rack, seconds = command.strip().split(",")
-    client = Client(role, name, group, rack, int(seconds))
+    role, name, group, rack, seconds, phase_ms = command.strip().split(",")
+    client = Client(role, name, group, rack, int(seconds), int(phase_ms) / 1000)
     if client.role == "close":
         closed.add(client.id)
     else:
