@@ -27,56 +27,73 @@ func (q quorum) watch(_ context.Context, c *cluster, leader *member) (reading, e
 	return consuming(leader), nil
 }
 
-// fanout uses two observers, only for ours. The watchers of etcd and NATS are spread over their three members.
-func fanout(readers, perSecond int) measurement {
-	return func(ctx context.Context, c *cluster) (figures, error) {
-		s := stage{workload: usual(1, 1)}
-		s.workload.interval = time.Second / time.Duration(perSecond)
-		q, ours := c.system.(quorum)
-		if ours {
-			s.observers = 2
-		}
-		if q.tables {
-			s.workload.prefixes = 1
-			if readers >= 1000 { // the handshakes of fewer do not show
-				s.workload.settle = 8 * time.Second // until the Tables have opened their standby connections
-			}
-		}
-		return s.then(func(ctx context.Context, l *load) (figures, error) {
-			serving := c.members
-			if s.observers > 0 {
-				serving = c.members[voters:]
-				pause(ctx, 4*time.Second) // until the leader has put them into the pool
-			}
-			read, err := c.system.(watchable).watch(ctx, c, l.leader)
-			if err != nil {
-				return nil, err
-			}
-			before := residentKiB(serving)
-			var after int64
-			var idle figures
-			f, err := besideFollowers(ctx, l, readers, read, 2*c.options.duration, func() {
-				after = residentKiB(serving)
-				if readers == idleReaders {
-					l.stop()
-					idle = idleCost(ctx, c)
-				}
-			})
-			if err != nil {
-				return nil, err
-			}
-			maps.Copy(f, idle)
-			f[readerMemory] = float64(after-before) / float64(readers)
-			if s.observers > 0 {
-				f[readerCPU] = f[observerCPU] / float64(readers)
-			}
-			return f, nil
-		})(ctx, c)
-	}
+// fanout is one writer whose writes all readers follow. Ours has two observers. The watchers of etcd
+// and NATS are spread over their three members.
+type fanout struct {
+	readers, perSecond int
+	atLeader           bool // the observers get no readers, as in the minute after their restart
+	idle               bool // also measure the cost of the readers without writes
 }
 
-// idleReaders is the size of the fleet whose cost without writes is measured too.
-const idleReaders = 1000
+// run starts the members and the writer, and passes the system's reader to f.
+func (o fanout) run(ctx context.Context, c *cluster, f func(*load, reading) (figures, error)) (figures, error) {
+	s := stage{workload: usual(1, 1)}
+	s.workload.interval = time.Second / time.Duration(o.perSecond)
+	q, ours := c.system.(quorum)
+	if ours {
+		s.observers = 2
+	}
+	if o.atLeader {
+		s.properties = []string{"client.read.replicas=leader"}
+	}
+	if q.tables {
+		s.workload.prefixes = 1
+		if o.readers >= 1000 { // the handshakes of fewer do not show
+			s.workload.settle = 8 * time.Second // until the Tables have opened their standby connections
+		}
+	}
+
+	return s.then(func(ctx context.Context, l *load) (figures, error) {
+		if s.observers > 0 {
+			pause(ctx, 4*time.Second) // until the leader has put them into the pool
+		}
+		read, err := c.system.(watchable).watch(ctx, c, l.leader)
+		if err != nil {
+			return nil, err
+		}
+		return f(l, read)
+	})(ctx, c)
+}
+
+func (o fanout) measure(ctx context.Context, c *cluster) (figures, error) {
+	return o.run(ctx, c, func(l *load, read reading) (figures, error) {
+		serving, atObservers := c.members, len(c.members) > voters && !o.atLeader
+		if atObservers {
+			serving = c.members[voters:]
+		}
+
+		before := residentKiB(serving)
+		var after int64
+		var idle figures
+		f, err := besideFollowers(ctx, l, o.readers, read, 2*c.options.duration, func() {
+			after = residentKiB(serving)
+			if o.idle {
+				l.stop()
+				idle = idleCost(ctx, c)
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+
+		maps.Copy(f, idle)
+		f[readerMemory] = float64(after-before) / float64(o.readers)
+		if atObservers {
+			f[readerCPU] = f[observerCPU] / float64(o.readers)
+		}
+		return f, nil
+	})
+}
 
 // idleCost measures the CPU time of the members and of this process, which runs the readers.
 func idleCost(ctx context.Context, c *cluster) figures {

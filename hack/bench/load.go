@@ -60,6 +60,10 @@ type batch struct {
 	prefixes    int
 }
 
+func (w workload) newBatch() batch {
+	return batch{data: randomBytes(w.batch * w.valueBytes), valueBytes: w.valueBytes, keys: w.keys, prefixes: w.prefixes}
+}
+
 // records yields keys and values.
 func (b batch) records() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
@@ -131,7 +135,7 @@ func writeAll(ctx context.Context, c *cluster, leader *member, w workload) error
 }
 
 func (l *load) write(ctx context.Context, to client) {
-	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys, prefixes: l.prefixes}
+	b := l.newBatch()
 	served := sync.OnceFunc(func() { l.served.Add(1) })
 	for ctx.Err() == nil {
 		b.first = l.begun.Add(int64(l.batch)) - int64(l.batch)

@@ -50,7 +50,7 @@ func commits(ctx context.Context, l *load) (figures, error) { return l.measure(c
 func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.Duration, atEnd ...func()) (figures, error) {
 	r := startReaders(ctx, l.cluster, n, read)
 	defer r.stop()
-	if err := await(ctx, "a record at each reader", func() bool { return r.served.Load() == int64(n) }); err != nil {
+	if err := r.awaitRecords(ctx); err != nil {
 		return nil, err
 	}
 	if err := l.warmUp(ctx); err != nil {

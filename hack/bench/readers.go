@@ -43,6 +43,10 @@ func startReaders(ctx context.Context, c *cluster, n int, read reading) *readers
 	return r
 }
 
+func (r *readers) awaitRecords(ctx context.Context) error {
+	return await(ctx, "a record at each reader", func() bool { return r.served.Load() == int64(len(r.arrived)) })
+}
+
 func (r *readers) stop() {
 	r.cancel()
 	r.running.Wait()

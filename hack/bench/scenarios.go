@@ -43,10 +43,13 @@ func allScenarios() []scenario {
 		{name: "gap=silent-overhead", kinds: onlyOurs, measure: gapUnder(shortOverhead, freeze)},
 		{name: "gap=rolling", kinds: electing, measure: gapOf(roll)},
 
-		{name: "fanout=10", kinds: withNATS, measure: fanout(10, 10)},
-		{name: "fanout=100", kinds: withNATS, measure: fanout(100, 10)},
-		{name: "fanout=1000", kinds: withNATS, measure: fanout(1000, 10)},
-		{name: "fanout=5000", kinds: withNATS, measure: fanout(5000, 1)},
+		{name: "fanout=10", kinds: withNATS, measure: fanout{readers: 10, perSecond: 10}.measure},
+		{name: "fanout=100", kinds: withNATS, measure: fanout{readers: 100, perSecond: 10}.measure},
+		{name: "fanout=1000", kinds: withNATS, measure: fanout{readers: 1000, perSecond: 10, idle: true}.measure},
+		{name: "fanout=1000-slow", kinds: withNATS, measure: fanout{readers: 1000, perSecond: 3}.measure},
+		{name: "fanout=1000-leader", kinds: onlyOurs, measure: fanout{readers: 1000, perSecond: 3, atLeader: true}.measure},
+		{name: "fanout=1000-burst", kinds: withNATS, measure: fanout{readers: 1000, perSecond: 3}.measureBurst},
+		{name: "fanout=5000", kinds: withNATS, measure: fanout{readers: 5000, perSecond: 1}.measure},
 
 		{name: "table=get16", kinds: withEtcd, measure: counters{workers: 16}.measure},
 		{name: "table=cas16", kinds: withEtcd, measure: counters{workers: 16, increments: true}.measure},

@@ -38,7 +38,7 @@ var (
 type row struct {
 	label, scenario, unit string
 	columns               []column
-	thousands             bool // the label has s instead of ms, or ms instead of µs
+	thousands             bool // the label has s instead of ms, ms instead of µs, or one reader instead of 1,000
 	higherIsBetter        bool
 }
 
@@ -87,7 +87,6 @@ var (
 	readersWrite = byReaders("p99-ms", "Write latency beside %s readers, p99, ms")
 	leaderCPU    = byReaders("leader-us/value", "Leader's CPU per write with %s readers, ms").inThousands()
 	membersCPU   = byReaders("cpu-us/value", "All members' CPU per write with %s readers, ms").inThousands()
-	clientsCPU   = byReaders("client-us/value", "All clients' CPU per write with %s readers, ms").inThousands()
 	idleMembers  = byReaders("idle-members-millicores", "All members' CPU with %s idle readers, millicores")
 	idleClients  = byReaders("idle-clients-millicores", "All clients' CPU with %s idle readers, millicores")
 	leaderMemory = byReaders("leader-MiB", "Leader's memory with %s readers, MiB")
@@ -104,6 +103,26 @@ var (
 
 	staleness = inUpdates("roll-stale-ms", "Staleness in a rolling update under %s, s", true)
 )
+
+// These scenarios have 1,000 readers too.
+const (
+	slowWrites = "fanout=1000-slow"
+	atLeader   = "fanout=1000-leader"
+	burst      = "fanout=1000-burst"
+)
+
+// readerCPU divides the CPU time of the clients among their 1,000 readers.
+func readerCPU(scenario, writes string) row {
+	return figure(fanoutColumns, scenario, "client-us/value", "One reader's CPU per write, among 1,000 "+writes+", µs").inThousands()
+}
+
+// byPlacement returns one figure with the consumers at the observers, and at the leader.
+func byPlacement(unit, label string, thousands bool) []row {
+	of := func(scenario, place string) row {
+		return row{label: fmt.Sprintf(label, place), scenario: scenario, unit: unit, columns: []column{withConsumers}, thousands: thousands}
+	}
+	return []row{of(slowWrites, "the observers"), of(atLeader, "the leader")}
+}
 
 // These scenarios differ only in the order of the observers, so etcd runs only the first.
 const (
@@ -148,7 +167,15 @@ var tables = []table{
 		figure(tableColumns, "table=cas16-own", "ops/s", "Compare-and-sets per second with 16 clients that each follow only their key").asRate(),
 		figure(tableColumns, "table=cas1-beside100", "ops/s", "Compare-and-sets per second with one client beside 100 consumers").asRate(),
 	}},
-	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000)})},
+	{name: "readers", rows: slices.Concat(delivery.rows(), []row{
+		figure(fanoutColumns, slowWrites, "delivery-all-ms", "Time until all of 1,000 readers have a write, at three writes a second, ms"),
+		figure(fanoutColumns, burst, "burst-all-ms", "Time until all of 1,000 readers have a burst of 100 writes, ms"),
+	}, leaderCPU.rows(), []row{readersWrite(1000)})},
+	{name: "at-leader", rows: slices.Concat(
+		byPlacement("p50-ms", "Write latency with 1,000 consumers at %s, median, ms", false),
+		byPlacement("p99-ms", "Write latency with 1,000 consumers at %s, p99, ms", false),
+		byPlacement("leader-us/value", "Leader's CPU per write with 1,000 consumers at %s, ms", true),
+	)},
 	{name: "links", rows: []row{
 		arrival("link=near100", "100 KiB to 100 readers that are 10 ms away"),
 		arrival("link=far150", "100 KiB to 150 readers that are 40 ms away"),
@@ -180,7 +207,10 @@ var tables = []table{
 		inUpdates("stop-ms", "A member's longest stop in a rolling update under %s, s", true),
 	)},
 	{name: "cost", rows: []row{
-		membersCPU(10), membersCPU(1000), membersCPU(5000), clientsCPU(1000), idleMembers(1000), idleClients(1000),
+		membersCPU(10), membersCPU(1000), membersCPU(5000),
+		figure(fanoutColumns, burst, "cpu-us/value", "All members' CPU per write with 1,000 readers, in a burst, ms").inThousands(),
+		readerCPU("fanout=1000", "at ten writes a second"), readerCPU(slowWrites, "at three writes a second"), readerCPU(burst, "in a burst"),
+		idleMembers(1000), idleClients(1000),
 		leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),
 	}},
 	{name: "write-cost", rows: []row{

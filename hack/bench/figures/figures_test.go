@@ -85,6 +85,26 @@ BenchmarkLog/restart=5000-operator/system=ours 1 4000 roll-stale-ms`)
 	}
 }
 
+func TestOnlyTheTimesOfASaturatedFanoutAreMarked(t *testing.T) {
+	r := parsed(t, `
+cores: 2
+BenchmarkLog/fanout=1000/system=etcd 1 148 delivery-all-ms 10 values/s 90000 cpu-us/value 90000 client-us/value 36000 leader-us/value
+BenchmarkLog/fanout=1000/system=nats 1 58 delivery-all-ms 10 values/s 80000 cpu-us/value 40000 client-us/value
+BenchmarkLog/fanout=1000-slow/system=etcd 1 90 delivery-all-ms 3 values/s 90000 cpu-us/value 90000 client-us/value`)
+	want := `| Measurement | etcd | NATS | Rounds |
+|---|--:|--:|--:|
+| Time until all of 1,000 readers have a write, ms | 148 † | 58 | 1 |
+| Time until all of 1,000 readers have a write, at three writes a second, ms | 90 | – | 1 |
+| Leader's CPU per write with 1,000 readers, ms | 36 | – | 1 |
+`
+	if diff := cmp.Diff(want, r.blocks()["readers"]); diff != "" {
+		t.Error(diff)
+	}
+	if got, want := r.blocks()["cost"], "at ten writes a second, µs | 90 | 40 |"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want one reader's CPU time %s", got, want)
+	}
+}
+
 func TestBehindRanksByTheBestPeer(t *testing.T) {
 	r := parsed(t, `
 BenchmarkLog/writers=1/system=ours 1 1 p50-ms

@@ -135,6 +135,25 @@ func (r *results) median(of row, system string) (value float64, measured bool) {
 	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
 }
 
+// saturatedShare is the share of the machine's CPU time from which a latency is mostly queueing.
+const saturatedShare = 0.85
+
+// saturates reports whether the members and their clients have saturated the cores in any round.
+func (r *results) saturates(t turn) bool {
+	cores, err := strconv.ParseFloat(r.setups[t.scenario]["cores"], 64)
+	if err != nil {
+		return false
+	}
+
+	rates, members, clients := r.values[t]["values/s"], r.values[t]["cpu-us/value"], r.values[t]["client-us/value"]
+	for i := range min(len(rates), len(members), len(clients)) {
+		if busyCores := rates[i] * (members[i] + clients[i]) / 1e6; busyCores >= saturatedShare*cores {
+			return true
+		}
+	}
+	return false
+}
+
 // overlap reports whether the ranges of two systems' rounds have a value in common.
 func (r *results) overlap(of row, one, other column) bool {
 	a, b := r.sorted(of, one.system), r.sorted(of, other.system)

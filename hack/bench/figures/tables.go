@@ -72,7 +72,10 @@ func (s setup) versions() string {
 		s["etcd"], s["nats"], s["hashicorp-raft"], s["franz-go"], s["go"])
 }
 
-const notMeasured = "–"
+const (
+	notMeasured   = "–"
+	saturatedMark = "†" // docs/benchmarks.md explains it
+)
 
 func (r *results) cell(of row, c column) string {
 	t := turn{scenario: of.scenario, system: c.system}
@@ -83,6 +86,9 @@ func (r *results) cell(of row, c column) string {
 	text := number(value)
 	if rounds := r.sorted(of, c.system); len(rounds) > 1 {
 		text += fmt.Sprintf(" (%s–%s)", number(rounds[0]), number(rounds[len(rounds)-1]))
+	}
+	if strings.HasPrefix(of.scenario, "fanout=") && strings.HasSuffix(of.unit, "-ms") && r.saturates(t) {
+		text += " " + saturatedMark
 	}
 	if failure := r.failures[t]; failure != "" {
 		text += fmt.Sprintf(" (%s in some rounds)", failure)
