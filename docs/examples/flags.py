@@ -36,7 +36,7 @@ class State(NamedTuple):
 
 def settings() -> dict[str, Any]:
     """Reads the user's files for each new client, because passwords and CAs change."""
-    found = {"socket.timeout.ms": "1500", "socket.connection.setup.timeout.ms": "1000"}  # see ../clients.md
+    found = {"socket.timeout.ms": "1500", "socket.connection.setup.timeout.ms": "3000"}  # see ../clients.md
     if user := os.environ.get("USER_DIR"):
         for line in Path(user, "librdkafka.properties").read_text().splitlines():
             if "=" in line and not line.startswith("#"):

@@ -67,7 +67,7 @@ func withTLS(dial DialFunc, authorities *x509.CertPool) DialFunc {
 // Dialer resolves names with the cluster's DNS, as Pods do. The machine's own resolver does not know
 // them.
 func (r *Run) Dialer(ctx context.Context) (DialFunc, error) {
-	// The manual's DialTimeout, which franz-go does not apply to a custom dialer.
+	// Unlike franz-go's DialTimeout, this limits only the TCP connection, so it can be short.
 	return r.DialerWith(ctx, net.Dialer{Timeout: 500 * time.Millisecond})
 }
 
