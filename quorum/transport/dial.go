@@ -22,7 +22,8 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 //
 // It tries the addresses of a name in random order. A bootstrap name may resolve to all members, as a
 // headless Service does, and a resolver may always return the same order. Every dial would then reach
-// the same member, which may be this one or one that knows no leader.
+// the same member, which may be this one or one that knows no leader. An address that drops
+// packets only delays the next one, even if the context has no deadline.
 //
 // It also caches lookups and uses them when DNS is unreachable, so that a quorum can still elect a
 // leader during a DNS outage. A response that the name does not exist overrides the cache.
@@ -36,8 +37,16 @@ type Dialer struct {
 // maxKnown limits the cached names. It is far more than a quorum needs.
 const maxKnown = 1000
 
-// leastDial is the minimum timeout for one address. It is enough to reach another continent.
+// leastDial is the minimum head start of an address. It is enough to reach another continent.
 const leastDial = 250 * time.Millisecond
+
+const (
+	// refreshWait is how long a dial without a deadline waits for DNS if it has cached addresses.
+	// A client's session cancels its first dial after twice that time.
+	refreshWait = 500 * time.Millisecond
+	// refreshTimeout limits that query. It outlasts a resolver's usual retry after 5 s.
+	refreshTimeout = 10 * time.Second
+)
 
 // Dial connects to a host and port.
 func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -55,21 +64,64 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 	if ctx.Value(handshakeOnlyKey{}) != nil {
 		dialer.Control = hideFromListener
 	}
-	var last error
-	for i, h := range hosts {
-		if deadline, ok := ctx.Deadline(); ok { // an unresponsive address must leave time for the others
-			dialer.Timeout = shareOf(time.Until(deadline), len(hosts)-i)
-		}
-		conn, err := dialer.DialContext(ctx, network, net.JoinHostPort(h, port))
-		if err == nil {
-			return conn, nil
-		}
-		last = err
-	}
-	return nil, last
+	return dialStaggered(ctx, hosts, func(ctx context.Context, host string) (net.Conn, error) {
+		return dialer.DialContext(ctx, network, net.JoinHostPort(host, port))
+	})
 }
 
-// shareOf returns the timeout for dialing the next address, given the time left and the number of
+// dialStaggered returns the first connection to one of the hosts, or else the last error. It starts
+// the next attempt when one fails or is slow, and lets the earlier ones go on.
+func dialStaggered(
+	ctx context.Context, hosts []string, dial func(ctx context.Context, host string) (net.Conn, error),
+) (conn net.Conn, err error) {
+	if len(hosts) == 1 {
+		return dial(ctx, hosts[0])
+	}
+
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	results, running := make(chan result), 0
+	ctx, cancel := context.WithCancel(ctx)
+	for conn == nil && (len(hosts) > 0 || running > 0) {
+		var slow <-chan time.Time
+		if len(hosts) > 0 {
+			slow = time.After(headStart(ctx, len(hosts)))
+			go func(host string) {
+				c, err := dial(ctx, host)
+				results <- result{conn: c, err: err}
+			}(hosts[0])
+			hosts = hosts[1:]
+			running++
+		}
+
+		select {
+		case r := <-results:
+			conn, err = r.conn, r.err
+			running--
+		case <-slow:
+		}
+	}
+
+	cancel()
+	for range running {
+		if late := <-results; late.conn != nil {
+			_ = late.conn.Close()
+		}
+	}
+	return conn, err
+}
+
+// headStart returns how long the first of several addresses is dialed before the next.
+func headStart(ctx context.Context, addresses int) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return shareOf(time.Until(deadline), addresses)
+	}
+	return leastDial
+}
+
+// shareOf returns the head start of the next address, given the time left and the number of
 // addresses still to try.
 func shareOf(left time.Duration, addresses int) time.Duration {
 	return max(left/time.Duration(addresses), min(left/2, leastDial), time.Millisecond)
@@ -77,28 +129,55 @@ func shareOf(left time.Duration, addresses int) time.Duration {
 
 // lookup returns the addresses of a name. The caller may modify the slice.
 func (d *Dialer) lookup(ctx context.Context, host string) ([]string, error) {
-	if net.ParseIP(host) != nil {
+	if host == "" || net.ParseIP(host) != nil {
 		return []string{host}, nil
 	}
 	d.mu.Lock()
 	known := slices.Clone(d.known[host])
 	d.mu.Unlock()
-	if deadline, ok := ctx.Deadline(); ok && known != nil { // leave time to connect to the cached addresses
-		part, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
-		defer cancel()
-		ctx = part
+	if known == nil {
+		return d.resolve(ctx, host)
 	}
+
+	// The query outlives the wait for it, so that slow DNS still replaces an outdated address.
+	type result struct {
+		hosts []string
+		err   error
+	}
+	resolved := make(chan result, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refreshTimeout)
+		defer cancel()
+		hosts, err := d.resolve(ctx, host)
+		resolved <- result{hosts: hosts, err: err}
+	}()
+
+	wait := refreshWait
+	if deadline, ok := ctx.Deadline(); ok { // leave time to connect to the cached addresses
+		wait = time.Until(deadline) / 2
+	}
+	select {
+	case r := <-resolved:
+		if failure, ok := errors.AsType[*net.DNSError](r.err); r.err == nil || (ok && failure.IsNotFound) {
+			return r.hosts, r.err
+		}
+	case <-time.After(wait):
+	case <-ctx.Done():
+	}
+	return known, nil
+}
+
+// resolve queries DNS, and caches the addresses.
+func (d *Dialer) resolve(ctx context.Context, host string) ([]string, error) {
 	lookup := d.Lookup
 	if lookup == nil {
 		lookup = net.DefaultResolver.LookupHost
 	}
 	hosts, err := lookup(ctx, host)
-	if missing, ok := errors.AsType[*net.DNSError](err); err != nil && known != nil && !(ok && missing.IsNotFound) {
-		return known, nil
-	}
 	if err != nil {
 		return nil, err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.known == nil || len(d.known) >= maxKnown {
