@@ -62,8 +62,12 @@ func verify(k *conn, c cursor, epoch int32) error {
 // has not noticed its successor yet. So it must prove that it leads before the log counts as changed.
 func lacksRecords(k *conn, c cursor, epoch int32) error {
 	if epoch < c.lastEpoch {
-		if _, err := confirmedEnd(k); err != nil {
+		end, err := confirmedEnd(k)
+		if err != nil {
 			return err
+		}
+		if end.epoch > epoch { // it may have caught up, and have been elected again
+			return verify(k, c, end.epoch)
 		}
 	}
 	return ErrLogChanged

@@ -2,20 +2,26 @@ package client_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
+	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // twoSurvivors writes n=10 and n=20, and kills all three voters. Only the disk of the second member that it returns has n=20.
@@ -289,6 +295,74 @@ func TestADeposedLeaderIsNoOtherHistoryForALogReader(t *testing.T) {
 		})
 		if err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// hookedConn calls a function before it sends a ListOffsets request.
+type hookedConn struct {
+	net.Conn
+	beforeListOffsets func()
+}
+
+func (c hookedConn) Write(p []byte) (int, error) {
+	if h, _, err := wire.ReadHeader(p[4:]); err == nil && h.Key == wire.ListOffsets {
+		c.beforeListOffsets()
+		_ = c.SetWriteDeadline(time.Time{}) // it may have passed meanwhile
+	}
+	return c.Conn.Write(p)
+}
+
+// The deposed leader lacks the reader's records at one request, and leads again with them at the next.
+func TestALeaderThatIsElectedAgainIsNoOtherHistory(t *testing.T) {
+	o := memquorum.Options{Voters: 3, Properties: []string{"controller.quorum.fetch.timeout.ms=20000"}}
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+		deposed, app := q.Leader(), q.Net.AddHost("app")
+		others := except(q.Members, deposed)
+		writer := openTable(t, q, q.Net.Dial, "")
+		for _, ip := range []netip.Addr{others[0].IP, others[1].IP, app} {
+			q.Net.Cut(deposed.IP, ip, false)
+			q.Net.Cut(ip, deposed.IP, false)
+		}
+		write(t, writer, "n=1")
+
+		reconnect := func(ip netip.Addr) {
+			q.Net.Heal(deposed.IP, ip)
+			q.Net.Heal(ip, deposed.IP)
+		}
+		electAgain := sync.OnceFunc(func() {
+			reconnect(others[0].IP)
+			reconnect(others[1].IP)
+			admin := &client.Client{Dial: q.Net.Dial}
+			back := status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deposed.ID)}}
+			if _, err := admin.Handoff(t.Context(), q.Leader().Address(config.Admin), back, true); err != nil {
+				t.Error(err)
+			}
+			q.Await("the second election", func() bool { return q.Leader() == deposed })
+			write(t, writer, "after=1")
+		})
+		c := &client.Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := q.Net.DialFrom(app)(ctx, network, address)
+			return hookedConn{Conn: conn, beforeListOffsets: electAgain}, err
+		}}
+		log, err := c.OpenLog(q.Addresses(config.Client), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for r, err := range log.Records(ctx, client.ReadOptions{Follow: true}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if string(r.Key) == "after" {
+				return
+			}
+			reconnect(app)
+			q.Net.Cut(app, others[0].IP, true)
+			q.Net.Cut(app, others[1].IP, true)
 		}
 	})
 }
