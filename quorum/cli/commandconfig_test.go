@@ -9,10 +9,12 @@ import (
 
 func TestHintsWhenOnlyOneSideUsesTLS(t *testing.T) {
 	const closed = "q:9092: the connection was closed"
+	const busy = "; the member may be busy, so try again"
 	for _, test := range []struct{ line, text, want string }{
 		{"backup run", closed + ": the listener requires TLS", "set --access-file"},
 		{"get --command-config old.properties", closed, "if this quorum has no TLS, do not use old.properties"},
 		{"put --command-config old.properties", closed + ": use the CLIENT address of a member", "if this quorum has no TLS"},
+		{"get --command-config old.properties", closed + busy + ", or set TableOptions.KeepTrying", busy + "; if this"},
 		{"get", closed, ""},
 	} {
 		cmd, flags, err := newRoot(&Env{}).Find(strings.Fields(test.line))

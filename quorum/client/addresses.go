@@ -29,7 +29,7 @@ func withoutEmpty(bootstrap []string) ([]string, error) {
 // withSource adds to the failure of a connection where its address comes from, unless the caller has given that address.
 func withSource(err error, address string, bootstrap []string) error {
 	_, responded := errors.AsType[*Error](err)
-	if err == nil || responded || permanent(err) || slices.Contains(bootstrap, address) {
+	if err == nil || responded || slices.Contains(bootstrap, address) {
 		return err
 	}
 	return fmt.Errorf("%w (a member advertises this address; if that member is running, check the network and its advertised.listeners)", err)

@@ -35,16 +35,16 @@ func TestEmptyAddressesAreDropped(t *testing.T) {
 	})
 }
 
-// The client reaches the only voter through a published port, but not at the address that the voter advertises.
+// The client reaches an observer through a published port, but not the voter at the address that it advertises.
 func TestAnUnreachableAddressIsCalledAdvertisedUnlessTheCallerGaveIt(t *testing.T) {
-	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+	withQuorum(t, memquorum.Options{Voters: 1, Observers: 1}, func(t *testing.T, q *memquorum.Quorum) {
 		const published = "published:9092"
 		advertised := q.Addresses(config.Client)[0]
 		c := &client.Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if address != published {
 				return nil, errors.New("no route to host")
 			}
-			return q.Net.Dial(ctx, network, advertised)
+			return q.Net.Dial(ctx, network, q.Members[1].Address(config.Client))
 		}}
 		for want, bootstrap := range map[bool][]string{true: {published}, false: {published, advertised}} {
 			table, err := c.OpenTable(t.Context(), bootstrap, client.TableOptions{IdleTimeout: 10 * time.Second})

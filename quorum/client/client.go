@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,7 +27,7 @@ type DialFunc = transport.DialFunc
 // Open all Tables of a process with one Client. They then share one search for the leader, their idle connections, and one
 // standby connection to the member where they would read next.
 type Client struct {
-	Dial DialFunc // nil: a net.Dialer
+	Dial DialFunc // nil: try all addresses of a name, and remember them for a DNS outage
 	// Timeout limits one request to one member; 0: 3 s. It does not end the handshake of a Log or Table, in which each step
 	// may take 30 s, because a busy member queues new connections.
 	Timeout time.Duration
@@ -53,11 +54,17 @@ const (
 	clientID       = wire.OwnClientID
 )
 
+// defaultDialer serves all Clients of the process that have no Dial.
+var defaultDialer transport.Dialer
+
 func (c *Client) dial(ctx context.Context, address string) (net.Conn, error) {
 	if c.Dial != nil {
 		return c.Dial(ctx, "tcp", address)
 	}
-	return (&net.Dialer{Timeout: c.timeout()}).DialContext(ctx, "tcp", address)
+
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+	defer cancel()
+	return defaultDialer.Dial(ctx, "tcp", address)
 }
 
 func (c *Client) timeout() time.Duration {
@@ -88,7 +95,8 @@ type conn struct {
 	in        *bufio.Reader
 	versions  wire.Versions
 	next      int32
-	address   string
+	dialed    string        // for messages, and for the rules about bootstrap addresses
+	member    string        // the address that the responder advertises; empty: unknown, or no session
 	opened    time.Time     // when the handshake ended; set only in a session
 	first     topology      // what the member said then
 	cluster   string        // the member's cluster id; known only on CLIENT listeners
@@ -96,13 +104,13 @@ type conn struct {
 	epoch     int32         // an epoch that is known to be in this member's log, or -1; saves a verification
 	timeout   time.Duration // for each request; 0: none
 	roundTrip time.Duration // how long the last Metadata request took
-	broken    bool          // it cannot be used again: a request ended without its response, or it leads to the wrong member
+	broken    bool          // it cannot be used again: a request ended without its response, or it leads to another cluster
 
 	monitored *monitoredConn // the same connection, if it belongs to a session; otherwise nil
 }
 
 func newConn(nc net.Conn, address string) *conn {
-	return &conn{Conn: nc, in: bufio.NewReader(nc), address: address}
+	return &conn{Conn: nc, in: bufio.NewReader(nc), dialed: address}
 }
 
 // during calls f, and closes the connection if the context ends meanwhile. Connection errors get the address as a prefix.
@@ -115,7 +123,7 @@ func (k *conn) during(ctx context.Context, f func() error) error {
 	if _, responded := errors.AsType[*Error](err); responded || errors.Is(err, ErrLogChanged) || errors.Is(err, ErrNoConditions) {
 		return err
 	}
-	return withAddress(k.address, err)
+	return withAddress(k.dialed, err)
 }
 
 // handshake exchanges ApiVersions.
@@ -126,7 +134,7 @@ func (c *Client) handshake(ctx context.Context, k *conn) (err error) {
 		k.responded()
 		return nil
 	}
-	if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, k.address) {
+	if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, k.dialed) {
 		return errWantsTLS
 	}
 	return fmt.Errorf("%w: is it a listener that speaks Kafka's protocol?", err)
@@ -190,6 +198,15 @@ func describeEOF(err error) error {
 
 var errClosed = errors.New("the connection was closed")
 
+// busyAdvice follows the error of a first connection that was closed. A member does that when its
+// queue of handshakes is full, but so does one without TLS, so waiting is not the default.
+const busyAdvice = "the member may be busy, so try again"
+
+// wasClosed reports whether the other side has closed a connection, with or without unread data.
+func wasClosed(err error) bool {
+	return errors.Is(err, errClosed) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
 // request sends req in the newest version that both sides support, at least lowest, and reads the
 // response into resp.
 func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error {
@@ -250,7 +267,6 @@ func (k *conn) receive(req kmsg.Request, wait time.Duration, resp kmsg.Response)
 	}
 	if k.monitored != nil {
 		k.monitored.recordResult(resp)
-		k.broken = k.monitored.seemsMisrouted(resp)
 	}
 	return nil
 }

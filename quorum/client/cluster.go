@@ -55,11 +55,11 @@ func (s *session) admitWithoutLeader(address, cluster string) error {
 	return fmt.Errorf("%w, %q, than the bootstrap servers", errOtherCluster, cluster)
 }
 
-// provesLeader reports whether the topology from an address shows that its cluster has a leader. A voter forgets a silent leader,
-// but an observer keeps naming it, even if no voter is left.
-func (t topology) provesLeader(from string) bool {
-	isObserver := t.lists(from) && !slices.Contains(t.voters, from)
-	return t.leader != "" && (!isObserver || from == t.leader)
+// provesLeader reports whether a member's topology shows that its cluster has a leader. A voter
+// forgets a silent leader, but an observer keeps naming it, even if no voter is left. An unknown
+// responder may be an observer.
+func (t topology) provesLeader(responder string) bool {
+	return t.leader != "" && (responder == t.leader || slices.Contains(t.voters, responder))
 }
 
 // isOtherCluster reports whether the session knows a cluster with another ID. The caller holds mu.
@@ -71,6 +71,12 @@ func (s *session) doubt() {
 	if s.doubtedSince.IsZero() {
 		s.doubtedSince = time.Now()
 	}
+}
+
+// leaderSeemsGone reports whether no voter has named a leader, and no request has succeeded, for
+// longer than an election takes. The caller holds mu.
+func (s *session) leaderSeemsGone() bool {
+	return !s.doubtedSince.IsZero() && time.Since(s.doubtedSince) > probeEagerlyFor
 }
 
 // dropOtherClusters closes the idle connections that do not lead to the given cluster.

@@ -139,7 +139,9 @@ func (l *Log) Ping(ctx context.Context) error {
 	case expired(ctx):
 		return errors.New("the time is up: use the CLIENT address of a member")
 	case errors.Is(err, errClosed):
-		return errors.New("the connection was closed: use the CLIENT address of a member")
+		return errors.New("the connection was closed: use the CLIENT address of a member; or " + busyAdvice)
+	case wasClosed(err):
+		return fmt.Errorf("%w; %s", err, busyAdvice)
 	}
 	return err
 }
@@ -157,7 +159,8 @@ func (l *Log) WithSilence(parent context.Context, limit time.Duration) (context.
 	return l.monitor.withSilence(parent, limit)
 }
 
-// Append appends one record and waits until it is committed. It returns its offset.
+// Append appends one record and waits until it is committed. It returns its offset. It can fail
+// with a concurrent append whose context ends, as AppendAsync does.
 func (l *Log) Append(ctx context.Context, key, value []byte) (int64, error) {
 	type outcome struct {
 		offset int64
@@ -172,6 +175,8 @@ func (l *Log) Append(ctx context.Context, key, value []byte) (int64, error) {
 // AppendAsync appends a record, and calls done when it is committed or has failed. The calls are in
 // the order of the appends. AppendAsync blocks until the Log has first reached a leader, and while too
 // many appends are in flight.
+//
+// To keep that order, an append whose context ends also fails the appends that wait behind it.
 func (l *Log) AppendAsync(ctx context.Context, key, value []byte, done func(offset int64, err error)) {
 	l.AppendRecord(ctx, Record{Key: key, Value: value}, done)
 }
@@ -209,8 +214,17 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 	generation := l.order.begin()
 	l.kafka.Produce(ctx, batched, func(appended *kgo.Record, err error) {
 		defer l.order.end(generation)
-		finished(appended.Offset, err)
+		finished(appended.Offset, l.explainTimeout(ctx, err))
 	})
+}
+
+// explainTimeout adds a wrong certificate or listener to the error of an append that has timed out.
+// franz-go has only seen dials that it should retry.
+func (l *Log) explainTimeout(ctx context.Context, err error) error {
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && isWrongServer(l.Trouble()) {
+		return l.requester.interrupted(ctx, err)
+	}
+	return err
 }
 
 // topicName returns the name of the topic, which franz-go needs. The first call asks the leader.

@@ -170,19 +170,25 @@ func (s *session) round(began time.Time) {
 		if (probing && s.isStalled(m)) || (len(m.idle) == 0 && !mayDial) {
 			continue
 		}
-		s.ask(m, probing)
 		asked = append(asked, m)
+		if m.alias.wasJustClosed() {
+			continue
+		}
+
+		s.ask(m, probing)
 		for s.isWorthWaitingFor(m) && !s.isResolved(probing) {
 			s.await(probeInterval)
 		}
-		if s.isResolved(probing) || (!m.question.pending && m.question.err == nil) {
+		// An observer that has outlived its voters must not keep the round from the other addresses.
+		namedLeader := !m.question.pending && m.question.err == nil
+		if s.isResolved(probing) || (namedLeader && !s.leaderSeemsGone()) {
 			return
 		}
 		if errors.Is(m.question.err, errKnowsNoLeader) {
 			leaderless++
 		}
 	}
-	if err := lookupError(asked); err != nil && !probing {
+	if err := s.lookupError(asked); err != nil && !probing {
 		s.search.finishLookup(topology{}, err)
 	}
 }
@@ -326,7 +332,8 @@ func (s *session) isWorthWaitingFor(m *member) bool {
 }
 
 // lookupError explains why the members have named no leader. It returns nil if one of them may only be slow.
-func lookupError(asked []*member) error {
+// The caller holds mu.
+func (s *session) lookupError(asked []*member) error {
 	var failures []error
 	slow := false
 	for _, m := range asked {
@@ -336,7 +343,7 @@ func lookupError(asked []*member) error {
 		case err == nil || errors.Is(err, errSilent):
 			slow = true
 		default:
-			failures = append(failures, err)
+			failures = append(failures, s.blameSettings(err))
 		}
 	}
 	if slow {
@@ -353,7 +360,8 @@ func lookupError(asked []*member) error {
 // mayFindLeader reports whether a lookup has failed although a member responded to it, so that waiting may help.
 func (s *session) mayFindLeader(err error) bool {
 	_, rejected := errors.AsType[*Error](err)
-	return s.currentTrouble().served && (rejected || errors.Is(err, errKnowsNoLeader) || errors.Is(err, errOtherCluster))
+	misdirected := errors.Is(err, errOtherCluster) || errors.Is(err, errWrongMember) || isWrongServer(err)
+	return s.currentTrouble().served && (rejected || misdirected || errors.Is(err, errKnowsNoLeader))
 }
 
 var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)

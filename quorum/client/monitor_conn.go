@@ -16,12 +16,10 @@ import (
 type monitoredConn struct {
 	net.Conn
 	session *session
-	address string
+	dialed  string
 	reading deadline
 	writing deadline
 	stall   stallWatch
-
-	rejections rejectionStreak
 
 	monitor atomic.Pointer[monitor] // that of the Log or Table which uses the connection; nil while the session does
 	ahead   chan byteRead           // the result of readAhead, or nil. Only the connection's current owner uses the field.
@@ -36,7 +34,7 @@ type monitoredConn struct {
 
 func newMonitoredConn(c net.Conn, s *session, address string) *monitoredConn {
 	return &monitoredConn{
-		Conn: c, session: s, address: address,
+		Conn: c, session: s, dialed: address,
 		reading: deadline{set: c.SetReadDeadline}, writing: deadline{set: c.SetWriteDeadline},
 		stall: stallWatch{session: s, address: address, abort: func() { _ = c.Close() }},
 	}

@@ -21,6 +21,7 @@ import (
 // requests and responses in the bytes, and reports them as conn does its own. A Log uses franz-go only to append.
 type kgoConn struct {
 	*monitoredConn
+	isAlias bool // the responder does not advertise the address that franz-go has dialed
 
 	inFlightMu sync.Mutex // one goroutine writes, another reads
 	inFlight   map[int32]wire.Header
@@ -39,17 +40,26 @@ func (q *requester) dialForKgo(ctx context.Context, _, address string) (net.Conn
 	defer done()
 
 	k, err := q.session.acquire(ctx, address, forKgo)
+	if isWrongServer(err) { // only a lookup can tell whether the client's settings are wrong
+		q.session.forget(q.session.topology())
+		if _, lookupErr := q.leader(ctx); permanent(lookupErr) {
+			err = lookupErr
+		}
+	}
 	if err != nil {
 		return nil, kgoDialError(err)
 	}
 	k.monitored.assign(q.monitor, true)
 	_ = k.SetDeadline(time.Time{}) // if the connection is closed, the first request fails
-	return newKgoConn(k.monitored), nil
+
+	c := newKgoConn(k.monitored)
+	c.isAlias = k.member != address
+	return c, nil
 }
 
 // kgoDialError returns an error that franz-go retries, unless a retry cannot help.
 func kgoDialError(err error) error {
-	if rejected, ok := errors.AsType[*Error](err); ok {
+	if rejected, ok := errors.AsType[*Error](err); ok && !isWrongServer(err) {
 		return kerr.ErrorForCode(int16(rejected.Code))
 	}
 	if permanent(err) {
@@ -65,6 +75,10 @@ func newKgoConn(c *monitoredConn) *kgoConn {
 // Write expects exactly one request in each call, as franz-go writes them.
 func (c *kgoConn) Write(request []byte) (int, error) {
 	if h, _, err := wire.ReadHeader(request[min(4, len(request)):]); err == nil {
+		if h.Key == wire.Produce && c.isAlias {
+			// franz-go takes this connection for the leader's, and would keep it after a rejection.
+			return 0, fmt.Errorf("%w: %w", withAddress(c.dialed, errWrongMember), net.ErrClosed)
+		}
 		c.requested(h.Key)
 		if h.Key == wire.Produce || h.Key == wire.Metadata || h.Key == wire.InitProducerID {
 			c.inFlightMu.Lock()
@@ -90,7 +104,7 @@ func (c *kgoConn) Read(p []byte) (int, error) {
 	if errors.Is(err, io.EOF) {
 		// franz-go takes an EOF before its first response for a misconfiguration, and fails all appends. But the handshake
 		// has succeeded, so the member has stopped.
-		err = fmt.Errorf("%s closed the connection: %w", c.address, net.ErrClosed)
+		err = fmt.Errorf("%s closed the connection: %w", c.dialed, net.ErrClosed)
 	}
 	return n, err
 }
@@ -134,10 +148,7 @@ func (c *kgoConn) decode(h wire.Header, body []byte) {
 		return
 	}
 	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
-		_ = c.session.learn(c.address, metadata) // the handshake has checked the cluster ID
+		_ = c.session.learn(c.dialed, metadata) // the handshake has checked the cluster ID
 	}
 	c.recordResult(resp)
-	if c.seemsMisrouted(resp) {
-		_ = c.Close() // franz-go still gets this response, and then connects again
-	}
 }

@@ -44,7 +44,7 @@ func (c *monitoredConn) recordResult(resp kmsg.Response) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch err := responseError(c.address, code, message); {
+	switch err := responseError(c.dialed, code, message); {
 	case err != nil:
 		m.responseErr, m.responseKey = err, resp.Key()
 	// Only a successful Produce, or a success of the kind of request that failed, clears the error. A new

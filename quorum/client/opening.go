@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (s *session) dialIsOverdue(address string) bool {
 
 // cancelUnanswered cancels the connections on which the member has not spent anything yet, unless a request waits for them.
 func (m *member) cancelUnanswered() {
-	if m.awaitedFor(forLeader, forMove, forKgo) {
+	if m.awaitedFor(forLeader, forMove, forCopy, forKgo) {
 		return
 	}
 	for _, o := range m.openings {
@@ -145,7 +146,9 @@ func (s *session) markOverdue(m *member, o *opening, accepted bool) {
 
 // recordFailure keeps the failure of a connection as a possible reason for a timeout, if a call is waiting for that connection.
 func (s *session) recordFailure(m *member, err error) {
-	if m.awaitedFor(forLookup, forLeader, forMove, forKgo) {
+	// A wrong certificate at the leader explains more than another member that is down.
+	knowsBetter := isWrongServer(s.trouble.dialErr) && s.trouble.dialAddress == s.lastLeader && m.address != s.lastLeader
+	if !knowsBetter && m.awaitedFor(forLookup, forLeader, forMove, forCopy, forKgo) {
 		s.trouble.unreachable(m.address, withSource(err, m.address, s.bootstrap), s.known.leader)
 	}
 }
@@ -154,13 +157,20 @@ func (s *session) recordFailure(m *member, err error) {
 func (s *session) opened(m *member, o *opening, result acquired, canceled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	waited := time.Since(m.openings[0].began) // this opening may have overtaken an earlier one
 	m.openings = slices.DeleteFunc(m.openings, func(other *opening) bool { return other == o })
 	switch {
 	case result.err == nil:
+		s.noteLogin(waited)
 		m.forgetFailures()
 		s.trouble.reached(m.address)
 		m.tellLookups(result.conn.first)
-		s.put(m, result.conn)
+		if result.conn.member == m.address {
+			m.alias = alias{}
+			s.put(result.conn)
+		} else {
+			s.openedAlias(m, result.conn)
+		}
 		m.budget.extra = min(m.budget.extra+1, len(m.waiters), maxInFlight-1)
 		s.openForWaiters(m)
 	case canceled:
@@ -176,7 +186,8 @@ func (s *session) opened(m *member, o *opening, result acquired, canceled bool) 
 	}
 }
 
-// connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
+// connect opens an authenticated connection. It also fetches the topology, so that the connection's
+// cluster and member are known. None of its errors is permanent.
 func (s *session) connect(ctx context.Context, m *member, o *opening, timeout time.Duration) (*conn, error) {
 	slowDial := afterSilence(stallAfter, func() { s.markOverdue(m, o, false) })
 	raw, err := s.dial(ctx, m.address, timeout)
@@ -203,7 +214,7 @@ func (s *session) connect(ctx context.Context, m *member, o *opening, timeout ti
 	}
 	secured, err := s.client.secure(limited, raw, m.address, protocols...)
 	if err != nil {
-		return nil, withAddress(m.address, causeOr(limited, err))
+		return nil, blameAddress(withAddress(m.address, causeOr(limited, err)))
 	}
 	monitored := newMonitoredConn(secured, s, m.address)
 	k := newConn(monitored, m.address)
@@ -213,7 +224,7 @@ func (s *session) connect(ctx context.Context, m *member, o *opening, timeout ti
 	}
 	if err != nil {
 		_ = k.Close()
-		return nil, err
+		return nil, blameAddress(err)
 	}
 	k.timeout, k.opened = s.client.timeout(), time.Now()
 	return k, nil
@@ -226,7 +237,7 @@ func (s *session) dial(ctx context.Context, address string, timeout time.Duratio
 	defer timer.Stop()
 	dial := s.client.Dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = defaultDialer.Dial
 	}
 	raw, err := dial(limited, "tcp", address)
 	if timedOut, ok := errors.AsType[net.Error](err); ok && timedOut.Timeout() {
@@ -255,12 +266,17 @@ func (s *session) introduce(ctx context.Context, k *conn) error {
 		return err
 	}
 	t, err := s.metadata(k)
-	k.first = t
+	if err != nil {
+		return err
+	}
+
+	k.first, k.member = t, t.responderAt(k.dialed)
+	k.monitored.stall.address = cmp.Or(k.member, k.dialed)
 	k.cluster, k.topic, k.epoch = t.cluster, t.topic, -1
-	if t.leader == k.address {
+	if t.leader != "" && t.leader == k.member {
 		k.epoch = t.epoch
 	}
-	return err
+	return s.checkResponder(k)
 }
 
 var errNotClientListener = errors.New("is a CONTROLLER listener: use the CLIENT address of a member")
@@ -285,7 +301,7 @@ func (s *session) requestMetadata(k *conn, req *kmsg.MetadataRequest, extra time
 	if want := s.client.Topic; want != "" && want != t.topic {
 		return topology{}, nil, &Error{Code: raft.UnknownTopicOrPartition, Message: fmt.Sprintf("the quorum's topic is %s, not %s", t.topic, want)}
 	}
-	if err := s.learn(k.address, resp); err != nil {
+	if err := s.learn(k.dialed, resp); err != nil {
 		k.broken = true
 		return topology{}, nil, err
 	}

@@ -16,7 +16,7 @@ type member struct {
 	address string
 	cluster string      // what a bootstrap server told before the session found its first leader
 	relays  bool        // as of its last Metadata response
-	idle    []*idleConn // the most recently used last
+	idle    []*idleConn // by the responder, whatever was dialed; the most recently used last
 	waiters []*waiter   // the oldest first; empty unless idle is
 
 	openings []*opening
@@ -24,6 +24,7 @@ type member struct {
 	watches  map[*stallWatch]struct{} // the connections whose requests need the leader
 	overdue  int                      // how many of those have an overdue request
 	question question
+	alias    alias // zero if the address leads to the member that advertises it
 
 	standbyFailures standbyFailures
 }
@@ -42,8 +43,12 @@ const (
 	forProbe                 // likewise, but a failure is not reported as the reason of a timeout
 	forLeader                // give up when another member leads
 	forMove                  // wait until the connection is open, even if the leader changes
+	forCopy                  // likewise, for a stale read
 	forKgo                   // give up on a member that does not lead, if another would be faster: franz-go then tries that
 )
+
+// acceptsAnyMember reports whether the caller may ask for a bootstrap address.
+func (p purpose) acceptsAnyMember() bool { return p != forLeader && p != forMove }
 
 var (
 	errSlow     = errors.New("has not completed the handshake yet")
@@ -98,7 +103,11 @@ func (s *session) request(address string, p purpose) *waiter {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, w := s.member(address), &waiter{address: address, purpose: p, result: make(chan acquired, 1)}
-	if k := m.takeIdle(); k != nil {
+	k := m.takeIdle()
+	if k == nil && p.acceptsAnyMember() {
+		k = s.takeIdleBehind(m.alias)
+	}
+	if k != nil {
 		w.result <- acquired{conn: k}
 		return w
 	}
@@ -115,7 +124,7 @@ func (s *session) abandon(w *waiter) {
 	m.waiters = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == w })
 	if len(w.result) > 0 {
 		if got := <-w.result; got.conn != nil {
-			s.put(m, got.conn)
+			s.put(got.conn)
 		}
 	}
 }
@@ -186,34 +195,40 @@ func (s *session) release(k *conn) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := s.member(k.address)
-	switch {
-	case k.broken:
-		m.closeIdle() // the other connections to that member are probably broken too
-	case s.isOtherCluster(k.cluster):
-		k.monitored.discard()
-	default:
-		s.put(m, k)
+	if k.broken {
+		s.member(k.member).closeIdle() // the other connections to that member are probably broken too
+	} else {
+		s.put(k)
 	}
 }
 
-// put passes a working connection to the oldest waiter, or keeps it. It returns nil unless it has kept it. The caller holds mu.
-func (s *session) put(m *member, k *conn) *idleConn {
-	// A bootstrap address may be that of a Service, and the next connection may reach a member that knows more.
-	mayBeService := !s.known.lists(m.address) && time.Since(k.opened) > s.client.timeout()
-	switch {
-	case len(m.waiters) > 0:
-		m.waiters[0].result <- acquired{conn: k}
-		m.waiters = slices.Delete(m.waiters, 0, 1)
-	case s.life.Err() != nil || mayBeService:
+// put passes a working connection to the oldest waiter for its member, or keeps it. It closes one to
+// an unknown member or another cluster. It returns nil unless it has kept it. The caller holds mu.
+func (s *session) put(k *conn) *idleConn {
+	if k.member == "" || s.isOtherCluster(k.cluster) || s.life.Err() != nil {
 		k.monitored.discard()
-	default:
-		idle := &idleConn{conn: k}
-		idle.timer = time.AfterFunc(keepIdleFor, func() { s.expire(m, idle) })
-		m.idle = append(m.idle, idle)
-		return idle
+		return nil
 	}
-	return nil
+
+	m := s.member(k.member)
+	if m.passToWaiter(k) {
+		return nil
+	}
+
+	idle := &idleConn{conn: k}
+	idle.timer = time.AfterFunc(keepIdleFor, func() { s.expire(m, idle) })
+	m.idle = append(m.idle, idle)
+	return idle
+}
+
+// passToWaiter gives a connection to the oldest waiter, and reports whether there was one.
+func (m *member) passToWaiter(k *conn) bool {
+	if len(m.waiters) == 0 {
+		return false
+	}
+	m.waiters[0].result <- acquired{conn: k}
+	m.waiters = slices.Delete(m.waiters, 0, 1)
+	return true
 }
 
 func (s *session) expire(m *member, idle *idleConn) {

@@ -47,7 +47,7 @@ func (r *reader) redirect(ctx context.Context, node int32) error {
 		r.move.pauseUntil = time.Now().Add(session.client.timeout()) // another target would need a second handshake
 	case next == t.leader:
 		r.cancelMove()
-	case r.conn.address == t.leader:
+	case r.conn.member == t.leader:
 		r.startMove(next, connectTimeout)
 	default: // wait longer, so that the readers of a stopping observer do not all connect to the leader first
 		r.startMove(next, session.client.timeout())
@@ -137,14 +137,14 @@ func (r *reader) use(k *conn) {
 	old := r.conn
 	r.conn = k
 	r.enter(atLeader)
-	if old != nil && (!r.ofTable || !r.requester.session.keepAsStandby(old, r, k.address)) {
+	if old != nil && (!r.ofTable || !r.requester.session.keepAsStandby(old, r, k.member)) {
 		_ = old.Close()
 	}
 }
 
 // checkCluster closes the reader's connection if its member belongs to another cluster.
 func (r *reader) checkCluster(cluster string) error {
-	if address := r.conn.address; r.conn.cluster != cluster {
+	if address := r.conn.member; r.conn.cluster != cluster {
 		r.close()
 		return fmt.Errorf("%s is not a member of cluster %s", address, cluster)
 	}

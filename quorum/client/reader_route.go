@@ -85,7 +85,7 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 
 // isAtLeader reports whether the reader's connection is to the member that has led last, as far as the session knows.
 func (r *reader) isAtLeader() bool {
-	return !r.state.hasMember() || r.requester.session.ledLast(r.conn.address)
+	return !r.state.hasMember() || r.requester.session.ledLast(r.conn.member)
 }
 
 // fetchAtLeader fetches from the leader. After an election it first verifies the position.
@@ -131,7 +131,7 @@ func (r *reader) connectToLeader(ctx context.Context, t topology) error {
 	if r.conn != nil && r.conn.broken {
 		r.release()
 	}
-	if r.conn == nil || r.conn.address != t.leader {
+	if r.conn == nil || r.conn.member != t.leader {
 		if r.move != nil && r.move.address == t.leader {
 			r.cancelMove() // it would take the connection that is on its way, and the reader would wait for a second one
 		}
@@ -162,7 +162,7 @@ func (r *reader) fetchAtMember(ctx context.Context) (p fetchResponse, err error)
 	// The reader may come from a failed leader that had committed more than the others know yet.
 	leaderChanged := t.leader != "" || known.leader == ""
 	switch {
-	case err == nil && !r.ofTable && t.leader == r.conn.address:
+	case err == nil && !r.ofTable && t.leader == r.conn.member:
 		r.enter(atLeader)
 	case err == nil:
 		r.confirmEpoch()
@@ -228,7 +228,7 @@ func (r *reader) awaitElection(ctx context.Context, err error) {
 
 // findsLaterLeader asks the other members whether there is a leader in a later epoch than the reader's position.
 func (r *reader) findsLaterLeader(ctx context.Context) bool {
-	r.requester.session.forget(topology{leader: r.conn.address, epoch: r.position.epoch})
+	r.requester.session.forget(topology{leader: r.conn.member, epoch: r.position.epoch})
 	ctx, cancel := context.WithTimeout(ctx, stallAfter)
 	defer cancel()
 	t, err := r.requester.leader(ctx)
@@ -237,7 +237,7 @@ func (r *reader) findsLaterLeader(ctx context.Context) bool {
 
 // leaveFailedMember handles an error that is not part of an election.
 func (r *reader) leaveFailedMember(known topology, err error) {
-	leads := r.conn.address == known.leader
+	leads := r.conn.member == known.leader
 	if leads || r.conn.broken {
 		r.release() // if the connection works, the lookup asks this member first
 	}

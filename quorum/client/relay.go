@@ -87,10 +87,7 @@ func (r *reader) settleAtFirstMember(ctx context.Context) error {
 		return err
 	}
 	if k, err := q.acquireInTime(ctx, address); err == nil {
-		q.session.identify(k)
-		// Without its member's address, the session could put the standby at that same member.
-		unidentified := k.first.responder == "" && !q.session.topology().lists(k.address)
-		if !k.first.relays || unidentified || q.session.ledLast(k.address) {
+		if !k.first.relays || q.session.ledLast(k.member) {
 			q.session.release(k)
 			return nil
 		}
@@ -156,17 +153,6 @@ func (s *session) firstMember() string {
 func (s *session) mayRelay(address string) bool {
 	m := s.members[address]
 	return m != nil && m.relays && address != s.lastLeader
-}
-
-// identify gives a connection through a Service the address of the member that it has reached. The session then knows where the
-// reader is, and needs no second connection if that member leads.
-func (s *session) identify(k *conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if own := k.first.responder; own != "" && !k.first.lists(k.address) {
-		k.address, k.monitored.address, k.monitored.stall.address = own, own, own
-		s.member(own).relays = k.first.relays
-	}
 }
 
 // topologyIn returns the topology in the epoch of an end of the log. Its leader is the last known one, which may be outdated.

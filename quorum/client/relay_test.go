@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ type service struct {
 	members []*memquorum.Member
 	client  client.Client // the settings of its clients
 	old     atomic.Bool   // the members seem to be of 0.7.0
+	noRelay atomic.Bool   // the members tell their node IDs, but seem not to relay
 
 	mu       sync.Mutex
 	turn     int
@@ -44,7 +46,7 @@ func (s *service) dial(ctx context.Context, network, address string) (net.Conn, 
 	if address == serviceAddress {
 		s.turn++
 	}
-	for _, m := range s.q.Members {
+	for _, m := range slices.Concat(s.q.Members, s.members) {
 		if m.Address(config.Client) == address {
 			to = m
 		}
@@ -63,15 +65,18 @@ type withoutRelays struct{ net.Conn }
 
 func (c withoutRelays) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	hideRelay(p[:n])
+	replaceRelayTag(p[:n], unknownTag)
 	return n, err
 }
 
-// hideRelay changes the number of the tagged field with which a Metadata response ends.
-func hideRelay(response []byte) {
+// The first bytes of two other tag numbers.
+const unknownTag, responderTag = 0xff, 0x85
+
+// replaceRelayTag changes the number of the tagged field with which a Metadata response ends.
+func replaceRelayTag(response []byte, tag byte) {
 	const tagAndLength = "\x83\x20\x04"
 	if i := len(response) - len(tagAndLength) - 4; i >= 0 && bytes.HasPrefix(response[i:], []byte(tagAndLength)) {
-		response[i]++
+		response[i] = tag
 	}
 }
 
@@ -84,7 +89,9 @@ type serviceConn struct {
 func (c *serviceConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.of.old.Load() {
-		hideRelay(p[:n])
+		replaceRelayTag(p[:n], unknownTag)
+	} else if c.of.noRelay.Load() {
+		replaceRelayTag(p[:n], responderTag)
 	}
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()
@@ -256,7 +263,7 @@ func TestFaultDelaysARelayedReadAboutAsLongAsADirectOne(t *testing.T) {
 					member := append(followersOf(q)[:1], q.Members[3:]...)[observers]
 					relayed, direct := newService(q, member), newService(q, member)
 					tables, others := relayed.open(t, 1), direct.open(t, 1)
-					direct.old.Store(true)
+					direct.noRelay.Store(true)
 					time.Sleep(11 * time.Second) // until the table has seen a Metadata response without the offer
 					reads := []func(){
 						func() { syncAll(t, tables, "k=1") }, func() { syncAll(t, others, "k=1") },

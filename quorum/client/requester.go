@@ -167,6 +167,9 @@ func (q *requester) interrupted(ctx context.Context, last error) error {
 
 // permanent reports whether a retry cannot help.
 func permanent(err error) bool {
+	if isWrongServer(err) {
+		return false
+	}
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code == raft.UnknownTopicOrPartition || !kerr.IsRetriable(kerr.ErrorForCode(int16(e.Code)))
 	}

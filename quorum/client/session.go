@@ -23,12 +23,13 @@ import (
 //	cluster.go   when the session accepts another cluster ID
 //	pool.go      idle connections, and the callers that wait for one
 //	opening.go   new connections, and their budget
+//	responder.go which member a connection has reached, and what its failure means
 //	lookup.go    the search for the leader
 //	failover.go  requests that get no response
-//	misrouted.go connections for the leader that lead to another member
 //	relay.go     the member that asks the leader for the end of the log
 //	spares.go    a writer's connections to the other voters
 //	standby.go   the connection to the member where the Tables would read next
+//	slowlogin.go the delay of optional connections while a fleet starts
 //	trouble.go   the errors that explain a timeout
 //
 // Invariants:
@@ -52,13 +53,15 @@ type session struct {
 	// confirmedAt is when a member last named the known leader, and lastLeader is that leader, even after forget.
 	confirmedAt time.Time
 	lastLeader  string
-	informant   string // the address that has last named a leader
+	informant   string // the member that has last named a leader; empty: unknown
 	// doubtedSince is when the session lost its leader or met another cluster. It is zero while the known cluster works.
 	doubtedSince time.Time
 	search       search
 	writes       writeActivity
 	standby      standby
 	trouble      trouble
+
+	deferredUntil time.Time // optional connections wait until then
 }
 
 // topology is the content of a Metadata response.
@@ -72,7 +75,8 @@ type topology struct {
 	voters  []string
 
 	relays    bool   // the member that has responded relays requests for the end of the log
-	responder string // its own address; empty: not known
+	tellsID   bool   // it has told its node ID
+	responder string // the address of that node; empty: not known
 }
 
 func topologyOf(resp *kmsg.MetadataResponse) topology {
@@ -86,15 +90,22 @@ func topologyOf(resp *kmsg.MetadataResponse) topology {
 			t.racks[t.members[b.NodeID]] = *b.Rack
 		}
 	}
-	if id, relays := wire.RelayOf(resp); relays {
-		t.relays, t.responder = true, t.members[int32(id)]
+
+	_, t.relays = wire.RelayOf(resp)
+	responder, tellsID := wire.ResponderOf(resp)
+	if tellsID {
+		t.tellsID, t.responder = true, t.members[int32(responder)]
 	}
+
 	for _, topic := range resp.Topics {
 		if topic.Topic != nil {
 			t.topic = *topic.Topic
 		}
 		for _, p := range topic.Partitions {
 			t.leader, t.epoch = t.members[p.Leader], p.LeaderEpoch
+			if t.responder == t.leader && int32(responder) != p.Leader {
+				t.responder = "" // releases before 0.11.0 list a silent member at the leader's address
+			}
 			for _, id := range p.ISR {
 				if address, ok := t.members[id]; ok {
 					t.voters = append(t.voters, address)
@@ -187,22 +198,26 @@ func (s *session) topology() topology {
 }
 
 // learn processes a member's Metadata response. It fails if the member belongs to a cluster that the session does not accept.
-func (s *session) learn(address string, resp *kmsg.MetadataResponse) error {
+func (s *session) learn(dialed string, resp *kmsg.MetadataResponse) error {
 	t := topologyOf(resp)
+	responder := t.responderAt(dialed)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.admit(address, t); err != nil {
+	if err := s.admit(dialed, t); err != nil {
 		return err
 	}
-	if t.provesLeader(address) {
+	if t.provesLeader(responder) {
 		s.proven.Store(true)
 		s.doubtedSince = time.Time{}
 	}
-	s.member(address).relays = t.relays
-	if t.leader != "" {
-		s.informant = address
+	if responder != "" {
+		s.member(responder).relays = t.relays
 	}
-	s.trouble.recordMetadata(address, resp, t.leader, s.known.leader)
+	if t.leader != "" {
+		s.informant = responder
+	}
+	s.trouble.recordMetadata(dialed, responder, resp, t.leader, s.known.leader)
 	s.adopt(t)
 	return nil
 }

@@ -102,7 +102,7 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 func (q *requester) askForCopy(ctx context.Context, address string, notBefore Position) (*memberCopy, topology, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, q.session.client.timeout(), errSilent)
 	defer cancel()
-	k, err := q.acquire(limited, address, forMove)
+	k, err := q.acquire(limited, address, forCopy)
 	if err != nil {
 		return nil, topology{}, err
 	}

@@ -78,22 +78,23 @@ func (s *session) readsAt(r *reader, k *conn, loading bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.standby
-	if previous := s.readers[r]; previous != "" && previous != k.address {
-		if b.address == k.address {
-			b.address = previous // the Table has used the standby, and its old member will be back
+	if previous := s.readers[r]; previous != "" && previous != k.member {
+		if b.address == k.member {
+			// The old member will be back. The Table may have taken another idle connection than the standby.
+			b.address, b.idle = previous, nil
 		}
 		b.noteChange()
 	}
-	s.readers[r] = k.address
-	if failures := &s.member(k.address).standbyFailures; !failures.since.IsZero() && b.address != k.address {
+	s.readers[r] = k.member
+	if failures := &s.member(k.member).standbyFailures; !failures.since.IsZero() && b.address != k.member {
 		*failures = standbyFailures{} // the attempts there have ended, so a later one gets a whole minute
 	}
-	if b.idle != nil && !slices.Contains(s.member(b.idle.address).idle, b.idle) {
+	if b.idle != nil && !slices.Contains(s.member(b.idle.member).idle, b.idle) {
 		b.idle = nil
 		b.noteChange()
 	}
 	if b.due.IsZero() && !loading {
-		b.changed, b.due = time.Now(), time.Now().Add(jitter(standbyAfter))
+		b.changed, b.due = time.Now(), later(time.Now(), s.deferredUntil).Add(jitter(standbyAfter))
 	}
 }
 
@@ -305,13 +306,13 @@ func (s *session) keepAsStandby(old *conn, r *reader, next string) bool {
 	s.readers[r] = next
 	b.noteChange()
 	if b.address == next {
-		b.address, b.idle = old.address, nil
+		b.address, b.idle = old.member, nil
 	}
-	rank := s.standbyRank(old.address)
+	rank := s.standbyRank(old.member)
 	if _, best := s.bestForStandby(); rank == unsuitable || rank > best || (b.idle != nil && s.standbyRank(b.address) <= rank) {
 		return false
 	}
-	s.startStandby(s.member(old.address), old)
+	s.startStandby(s.member(old.member), old)
 	return true
 }
 
@@ -342,6 +343,9 @@ func (s *session) setUpStandby(ctx context.Context, m *member, o *opening, k *co
 	if k == nil {
 		k, err = s.connect(ctx, m, o, s.client.timeout())
 	}
+	if err == nil && k.member != m.address {
+		err = errWrongMember // the member has left the topology meanwhile
+	}
 	if err == nil {
 		err = s.askToStandBy(ctx, k)
 	}
@@ -354,7 +358,7 @@ func (s *session) setUpStandby(ctx context.Context, m *member, o *opening, k *co
 	case err == nil:
 		s.member(b.address).standbyFailures.since = time.Time{} // the attempts there have ended
 		m.standbyFailures = standbyFailures{}
-		b.address, b.idle = m.address, s.put(m, k)
+		b.address, b.idle = m.address, s.put(k)
 		if b.idle == nil {
 			b.noteChange() // a caller was waiting for a connection
 			return

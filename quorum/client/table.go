@@ -115,7 +115,7 @@ type tableState struct {
 
 // OpenTable loads the current values through the CLIENT listeners at the bootstrap addresses, or at c.Bootstrap if there are
 // none. It returns when the table has all that was committed before the call. It waits for an election, but fails at once if
-// all addresses refuse the connection, unless TableOptions.KeepTrying is set. The context limits only the load.
+// all addresses refuse or close the connection, unless TableOptions.KeepTrying is set. The context limits only the load.
 func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
 	if err := c.checkRack(); err != nil {
 		return nil, err
@@ -142,6 +142,9 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	defer m.addReading(-1)
 	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !t.waitsAfter(err) {
 		t.requester.close()
+		if wasClosed(err) {
+			err = fmt.Errorf("%w; %s, or set TableOptions.KeepTrying", err, busyAdvice)
+		}
 		return nil, fmt.Errorf("load the table: %w", err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -177,6 +180,10 @@ func (t *Table) List(prefix string) iter.Seq[Entry] { return t.View().List(prefi
 
 // Status tells how current the table is.
 func (t *Table) Status() TableStatus { return t.View().Status }
+
+// Trouble returns the last error from a member, or the last connection failure, or nil. It explains
+// why TableStatus.LastContact has stopped advancing, and means nothing while that is recent.
+func (t *Table) Trouble() error { return t.requester.lastError() }
 
 // Sync waits until the table has all that was committed before the call. A Get or List after it is linearizable.
 func (t *Table) Sync(ctx context.Context) error {

@@ -21,9 +21,9 @@ type trouble struct {
 }
 
 // recordMetadata records a response that names a leader, or none, while the session knows the leader known.
-func (t *trouble) recordMetadata(address string, resp *kmsg.MetadataResponse, named, known string) {
+func (t *trouble) recordMetadata(dialed, responder string, resp *kmsg.MetadataResponse, named, known string) {
 	t.served = true
-	if named == "" && known != "" && known != address && !t.leaderless {
+	if named == "" && known != "" && known != responder && !t.leaderless {
 		return // that member may just have restarted
 	}
 	var code int16
@@ -31,12 +31,12 @@ func (t *trouble) recordMetadata(address string, resp *kmsg.MetadataResponse, na
 		code = topic.ErrorCode
 		for _, p := range topic.Partitions {
 			code = p.ErrorCode
-			if named == "" || named == address { // a follower may name a leader that is gone
+			if named == "" || named == responder { // a follower may name a leader that is gone
 				t.leaderless = named == ""
 			}
 		}
 	}
-	t.metadataErr = responseError(address, code, nil)
+	t.metadataErr = responseError(dialed, code, nil)
 }
 
 // unreachable records that a new connection has failed or is overdue.

@@ -120,6 +120,9 @@ func warnOfGaps(ctx context.Context, e *Env, t *client.Table, limit time.Duratio
 		lost := time.Since(status.LastContact) > limit
 		if lost && !wasLost {
 			fmt.Fprintf(e.Stderr, "warning: no contact with the quorum for %s; retrying\n", limit)
+			if trouble := t.Trouble(); trouble != nil {
+				fmt.Fprintln(e.Stderr, "warning:", trouble)
+			}
 		} else if wasLost && !lost {
 			fmt.Fprintln(e.Stderr, "in contact with the quorum again")
 		}

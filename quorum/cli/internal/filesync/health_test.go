@@ -33,7 +33,7 @@ func TestTableThatCannotLoadIsReportedWithoutLosingReadiness(t *testing.T) {
 		{err: client.ErrTooManyKeys, metric: "quorum_sync_rejected 1"},
 		{err: client.ErrNoLeader, metric: "quorum_sync_rejected 0"},
 	} {
-		s.noteContact(client.TableStatus{LastContact: time.Now(), Err: c.err})
+		s.noteContact(client.TableStatus{LastContact: time.Now(), Err: c.err}, nil)
 		metrics := httptest.NewRecorder()
 		s.health.writeMetrics(promtext.Respond(metrics))
 		if !strings.Contains(metrics.Body.String(), "\n"+c.metric+"\n") {

@@ -215,7 +215,7 @@ func (s *syncer) follow(ctx context.Context, table *client.Table) {
 		} else if writeErr == nil {
 			s.health.update(func(now *state) { now.Offset = view.Status.Offset })
 		}
-		s.noteContact(view.Status)
+		s.noteContact(view.Status, table.Trouble())
 		s.repairIfDue(repairInterval)
 		previous = view
 		timer.Reset(s.untilNextTask(retryAt))
@@ -383,7 +383,7 @@ func (s *syncer) logTakeover() bool {
 	return true
 }
 
-func (s *syncer) noteContact(status client.TableStatus) {
+func (s *syncer) noteContact(status client.TableStatus, trouble error) {
 	lastContact := status.LastContact
 	if lastContact.IsZero() {
 		lastContact = s.health.get().lastContact
@@ -391,6 +391,9 @@ func (s *syncer) noteContact(status client.TableStatus) {
 	err := status.Err
 	if err == nil && time.Since(lastContact) >= s.contactTimeout() {
 		err = errNoContact
+		if trouble != nil {
+			err = &detailedError{summary: err.Error(), details: trouble.Error()}
+		}
 	}
 	s.health.update(func(now *state) { now.lastContact, now.contactErr = lastContact, err })
 	if s.warn("Cannot follow the quorum; keeping the files", err) {

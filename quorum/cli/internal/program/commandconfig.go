@@ -2,6 +2,7 @@ package program
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,13 +15,17 @@ func (e *Env) ReadCommandConfig(file string) (clientconfig.Settings, error) {
 	return clientconfig.Read(file, func(name string) ([]byte, error) { return e.ReadFile(name, config.MaxBytes) })
 }
 
+var closedConnection = regexp.MustCompile(
+	`the connection was closed(: use the CLIENT address of a member)?(; (or )?the member may be busy, so try again)?$`)
+
 // FitConfigHint adds advice about credentials to an error message if only one side of a connection
 // uses TLS. It matches the message's text instead of an error type, because one message may combine
 // the errors of several members.
 func FitConfigHint(cmd *cobra.Command, text string) string {
+	text = strings.TrimSuffix(text, ", or set TableOptions.KeepTrying") // advice for Go programs
 	flag := cmd.Flags().Lookup("command-config")
 	wantsTLS := strings.Contains(text, "the listener requires TLS")
-	closed := strings.HasSuffix(strings.TrimSuffix(text, ": use the CLIENT address of a member"), "the connection was closed")
+	closed := closedConnection.MatchString(text)
 	switch {
 	case wantsTLS && cmd.Flags().Lookup("access-file") != nil:
 		return text + ": set --access-file to the access.properties of an observer; see --help"

@@ -1,0 +1,103 @@
+package client
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// An address says little about who responds. A bootstrap address may be a Service or an alias, and
+// while a DNS cache is outdated, a member's name may lead to any server. So the session pools a
+// connection under the member that has responded, and the failure of one address ends no call. See
+// ADR 66.
+
+// responderAt returns the advertised address of the member that has sent the topology, or "" if that
+// is unknown. A member that tells no node ID is taken for the one that advertises the dialed address.
+func (t topology) responderAt(dialed string) string {
+	if !t.tellsID && t.lists(dialed) {
+		return dialed
+	}
+	return t.responder
+}
+
+var errWrongMember = errors.New("does not lead to the member that advertises it")
+
+// checkResponder fails if a new connection to a member's address has not reached that member.
+func (s *session) checkResponder(k *conn) error {
+	isAdvertised := k.first.lists(k.dialed) || s.topology().lists(k.dialed)
+	switch {
+	case k.member == k.dialed || !isAdvertised:
+		return nil
+	case k.member == "":
+		return errWrongMember
+	}
+	return fmt.Errorf("%w, but to %s", errWrongMember, k.member)
+}
+
+// wrongServerError is a failure of a new connection that would be permanent if the address led to
+// the right server, such as a wrong certificate, listener, password or topic. Callers retry it.
+type wrongServerError struct{ cause error }
+
+func (e *wrongServerError) Error() string { return e.cause.Error() }
+func (e *wrongServerError) Unwrap() error { return e.cause }
+
+// blameAddress keeps the failure of a new connection from being permanent.
+func blameAddress(err error) error {
+	if permanent(err) {
+		return &wrongServerError{cause: err}
+	}
+	return err
+}
+
+func isWrongServer(err error) bool {
+	_, ok := errors.AsType[*wrongServerError](err)
+	return ok
+}
+
+// blameSettings undoes blameAddress, for a lookup in which all addresses have failed. But if the
+// session has found a leader before, a certificate for another name is still retried: the members
+// may have swapped their IP addresses. The caller holds mu.
+func (s *session) blameSettings(err error) error {
+	wrong, ok := errors.AsType[*wrongServerError](err)
+	_, otherName := errors.AsType[x509.HostnameError](err)
+	if !ok || (otherName && s.lastLeader != "") {
+		return err
+	}
+	return wrong.cause
+}
+
+// alias is the last result of dialing an address that no member advertises.
+type alias struct {
+	member    string // the responder's advertised address; empty: unknown
+	reachedAt time.Time
+}
+
+// takeIdleBehind returns an idle connection to the member that an alias has just led to, or nil. A
+// later caller dials the alias again, and may reach a member that knows more. The caller holds mu.
+func (s *session) takeIdleBehind(a alias) *conn {
+	if a.member == "" || time.Since(a.reachedAt) > s.client.timeout() {
+		return nil
+	}
+	return s.member(a.member).takeIdle()
+}
+
+// wasJustClosed reports whether the alias has just led to an unknown member. The session keeps no
+// such connection, so asking in every round would cost a handshake each time.
+func (a alias) wasJustClosed() bool { return a.member == "" && time.Since(a.reachedAt) < maxBackoff }
+
+// openedAlias passes on a new connection whose responder does not advertise the dialed address. The
+// caller holds mu.
+func (s *session) openedAlias(m *member, k *conn) {
+	m.alias = alias{member: k.member, reachedAt: time.Now()}
+	m.failWaiters(func(p purpose) error {
+		if p.acceptsAnyMember() {
+			return nil
+		}
+		return withAddress(m.address, errWrongMember)
+	})
+
+	if !m.passToWaiter(k) {
+		s.put(k)
+	}
+}
