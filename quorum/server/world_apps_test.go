@@ -56,10 +56,12 @@ type worldApp struct {
 	ip     netip.Addr
 	rng    *mathrand.Rand // belongs to run
 	client *client.Client
+	turn   atomic.Int64 // counts its dials of the Service after a restore
 
-	mu      sync.Mutex
-	running *appRun // nil until all Tables are open
-	conns   map[*appConn]struct{}
+	mu             sync.Mutex
+	running        *appRun // nil until all Tables are open
+	conns          map[*appConn]struct{}
+	appendTimedOut time.Time // when an AppendAsync has last failed after its deadline
 }
 
 // appRun is an application's time from its start until it closes everything.
@@ -78,7 +80,9 @@ func (c *clientWorld) newApp(role worldRole) *worldApp {
 	a := &worldApp{
 		worldRole: role, world: c, ip: c.net.AddHost(role.name), rng: forkRand(c.rng), conns: map[*appConn]struct{}{},
 	}
-	a.client = &client.Client{Dial: a.dial, Rack: pick(c.world, []string{"", pick(c.world, c.members).Host})}
+	a.client = &client.Client{
+		Dial: a.dial, GetSecurity: c.app.Load, Rack: pick(c.world, []string{"", pick(c.world, c.members).Host}),
+	}
 	for _, i := range c.rng.Perm(3) {
 		a.client.Bootstrap = append(a.client.Bootstrap, c.members[i].at(clientsPort))
 	}
@@ -186,6 +190,9 @@ func (a *worldApp) openTable(name string, o client.TableOptions, timeout time.Du
 	call := a.world.history.begin(name + ": OpenTable")
 	table, err := a.client.OpenTable(ctx, nil, o)
 	if err != nil {
+		if o.KeepTrying || !isRefusal(err) {
+			a.world.checkError(ctx, call.name, err)
+		}
 		return nil, err
 	}
 	if view := table.View(); !view.Status.Stale {
@@ -206,6 +213,7 @@ func (a *worldApp) startCallers(r *appRun, rng *mathrand.Rand, call func(context
 				timeout := draw(rng, drawDuration(rng, 0, 50*time.Millisecond), time.Second, 5*time.Second, 20*time.Second)
 				ctx, cancel := context.WithTimeout(context.Background(), timeout)
 				err := call(ctx, rng)
+				a.world.checkError(ctx, "a call of "+a.String(), err)
 				cancel()
 
 				switch {
@@ -310,7 +318,7 @@ func (a *worldApp) appendPipelined(ctx context.Context, rng *mathrand.Rand, log 
 		log.AppendAsync(ctx, records[0].Key, records[0].Value, func(offset int64, err error) {
 			defer appends.Done()
 			call.endWrite(offset, err, err != nil)
-			offsets[i], errs[i] = offset, err
+			offsets[i], errs[i] = offset, a.markIfBehindTimeout(ctx, err)
 		})
 		time.Sleep(drawDuration(rng, 0, time.Millisecond))
 	}
@@ -347,7 +355,8 @@ func (c *clientWorld) newRecords(rng *mathrand.Rand, keys []worldKey) (records [
 
 // writeAllKeys sets all keys in one batch, with a new client. It returns the offset of the first.
 func (c *clientWorld) writeAllKeys(ctx context.Context) (int64, error) {
-	log, err := (&client.Client{Dial: c.net.Dial}).OpenLog([]string{c.members[0].at(clientsPort)}, client.FromEarliest)
+	writer := &client.Client{Dial: c.net.Dial, Security: c.app.Load()}
+	log, err := writer.OpenLog([]string{c.members[0].at(clientsPort)}, client.FromEarliest)
 	if err != nil {
 		return 0, err
 	}
@@ -436,8 +445,7 @@ func (a *worldApp) missingStandby() string {
 	for _, standby := range conns {
 		for _, reading := range conns {
 			isAlive := !standby.Conn.(interface{ PeerClosed() bool }).PeerClosed()
-			// A client cannot tell that two names have led to one member.
-			isElsewhere := standby.RemoteAddr().String() != reading.RemoteAddr().String() || a.world.misrouted
+			isElsewhere := standby.RemoteAddr().String() != reading.RemoteAddr().String()
 			if standby.use() == standingBy && reading.use() == fetching && isAlive && isElsewhere {
 				return ""
 			}
@@ -452,9 +460,10 @@ func (a *worldApp) missingStandby() string {
 // appConn is a connection of an application. It knows what it was last used for.
 type appConn struct {
 	net.Conn
-	app     *worldApp
-	address string
-	lastUse atomic.Value // a connUse
+	app       *worldApp
+	address   string
+	lastUse   atomic.Value // a connUse
+	lastWrite atomic.Int64 // in Unix nanoseconds
 }
 
 type connUse string
@@ -465,10 +474,10 @@ const (
 )
 
 func (a *worldApp) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	target := address
-	if address == worldService {
-		members := a.world.members
-		target = netip.AddrPortFrom(members[mathrand.IntN(len(members))].IP, clientsPort).String()
+	target, ok := a.resolve(address)
+	if !ok {
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
 	conn, err := a.world.net.DialFrom(a.ip)(ctx, network, target)
 	if err != nil {
@@ -483,6 +492,27 @@ func (a *worldApp) dial(ctx context.Context, network, address string) (net.Conn,
 	return c, nil
 }
 
+// resolve returns where an address leads, or false if it drops packets, as that of a deleted Pod
+// and a Service without endpoints may.
+func (a *worldApp) resolve(address string) (string, bool) {
+	c := a.world
+	if address != worldService {
+		isDeleted := func(m *worldMember) bool { return m.absent.Load() && m.at(clientsPort) == address }
+		return address, !slices.ContainsFunc(c.members, isDeleted)
+	}
+
+	endpoints := slices.DeleteFunc(c.present(), func(m *worldMember) bool { return m.lost.Load() })
+	turn := mathrand.Int()
+	if restored := c.restored.Load(); restored != nil {
+		endpoints = append(endpoints, restored)
+		turn = int(a.turn.Add(1)) // a random choice could miss the restored member for any time
+	}
+	if len(endpoints) == 0 {
+		return "", false
+	}
+	return netip.AddrPortFrom(endpoints[turn%len(endpoints)].IP, clientsPort).String(), true
+}
+
 func (a *worldApp) openConns() (all []*appConn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -493,7 +523,8 @@ func (a *worldApp) openConns() (all []*appConn) {
 }
 
 func (c *appConn) Write(p []byte) (int, error) {
-	if h, body, err := wire.ReadHeader(p[min(4, len(p)):]); err == nil {
+	c.lastWrite.Store(time.Now().UnixNano())
+	if h, body, err := wire.ReadHeader(p[min(4, len(p)):]); err == nil && !c.app.world.hasTLS {
 		use := connUse("after " + wire.KeyName(h.Key))
 		metadata := kmsg.MetadataRequest{Version: h.Version}
 		switch {
@@ -514,7 +545,19 @@ func (c *appConn) Close() error {
 	return c.Conn.Close()
 }
 
-func (c *appConn) use() connUse { return c.lastUse.Load().(connUse) }
+// use goes by the time of the last request if TLS hides its content. A Table fetches every second,
+// and a client closes an ordinary idle connection after ten.
+func (c *appConn) use() connUse {
+	if written := c.lastWrite.Load(); c.app.world.hasTLS && written != 0 {
+		switch idle := time.Since(time.Unix(0, written)); {
+		case idle < 2*time.Second:
+			return fetching
+		case idle > 11*time.Second:
+			return standingBy
+		}
+	}
+	return c.lastUse.Load().(connUse)
+}
 
 func (c *appConn) String() string {
 	return fmt.Sprintf("%s (%v, %s)", c.address, c.RemoteAddr(), c.use())

@@ -18,11 +18,16 @@ import (
 
 // clientWorld runs applications with real Tables and Logs against one quorum with observers.
 //
-//	world_clients_test.go  the quorum, the faults, and the checks of the recovery
-//	world_apps_test.go     the applications, and the check of Close
-//	world_history_test.go  the checks of what the applications have read and written
+//	world_clients_test.go     the quorum, the faults, and the checks of the recovery
+//	world_tls_test.go         TLS, and the rotation of the CA and the password
+//	world_membership_test.go  voter changes and scaling
+//	world_restore_test.go     the restore at the end
+//	world_apps_test.go        the applications, and the check of Close
+//	world_errors_test.go      the errors with which a call may end
+//	world_history_test.go     the checks of what the applications have read and written
 type clientWorld struct {
 	*worldQuorum
+	worldFeatures
 	// neighbor is the only voter of a quorum with another cluster ID. It is nil unless the applications bootstrap through a
 	// Service, because a client rightly follows another cluster at a bootstrap address.
 	neighbor    *worldMember
@@ -30,12 +35,20 @@ type clientWorld struct {
 	apps        []*worldApp
 	history     *worldHistory
 
-	repairs     []worldRepair
-	faulty      map[*worldMember]bool // the members that are down, stopping or hung
-	faultsEnded atomic.Bool
-	misrouted   bool // a member's name has led elsewhere
-	// standbyRefused is set if a client may have found a member unusable for a standby, and so avoids it for minutes.
-	standbyRefused bool
+	repairs       []worldRepair
+	faulty        map[*worldMember]bool // the members that are down, stopping or hung
+	faultsEnded   atomic.Bool
+	votersUnknown bool                        // a voter change has had an unknown outcome, so any member may be needed
+	restored      atomic.Pointer[worldMember] // nil until it has started
+}
+
+// worldFeatures are what only some worlds have, because they cost CPU time.
+type worldFeatures struct{ hasTLS, scales, restores bool }
+
+// featuresOf does not draw at random, so that the first seeds cover each feature with and without
+// TLS. Any 30 consecutive seeds have all combinations.
+func featuresOf(seed uint64) worldFeatures {
+	return worldFeatures{hasTLS: seed%3 == 2, scales: seed%5 == 0 || seed%5 == 3, restores: seed%2 == 1}
 }
 
 // worldRepair is the next step of a fault, which usually ends it.
@@ -50,7 +63,6 @@ const (
 	recoverWithin = 35 * time.Second
 	// A standby waits a minute for a member that restarts, and is reviewed at least once a minute (ADR 61).
 	standbyWithin = 2*time.Minute + 10*time.Second
-	standbyPause  = 10 * time.Minute
 )
 
 // worldCompactions are the members' settings for snapshots. Each keeps a committed record in the log for longer than
@@ -68,7 +80,7 @@ var worldCompactions = []string{
 
 func runClientWorld(w *world) {
 	c := newClientWorld(w)
-	for _, m := range c.members {
+	for _, m := range c.present() {
 		m.Start()
 	}
 	if c.neighbor != nil {
@@ -92,6 +104,10 @@ func runClientWorld(w *world) {
 
 	time.Sleep(2 * recordEvery)
 	c.history.check()
+	if c.restores && !c.t.Failed() {
+		c.checkRestore()
+	}
+
 	for _, m := range c.members {
 		m.end(true)
 	}
@@ -102,14 +118,29 @@ func runClientWorld(w *world) {
 }
 
 func newClientWorld(w *world) *clientWorld {
+	features, observers := featuresOf(w.seed), w.rng.IntN(3)
+	if features.scales {
+		observers += spareVoters
+	}
 	c := &clientWorld{
-		worldQuorum: w.addQuorum("red", testCluster, 3, w.rng.IntN(3)),
-		largeValues: w.rng.IntN(2) == 0,
-		history:     &worldHistory{world: w},
-		faulty:      map[*worldMember]bool{},
+		worldQuorum:   w.addQuorum("red", testCluster, 3, observers),
+		worldFeatures: features,
+		largeValues:   w.rng.IntN(2) == 0,
+		history:       &worldHistory{world: w},
+		faulty:        map[*worldMember]bool{},
 	}
 	if w.rng.IntN(2) == 0 {
 		c.neighbor = w.addQuorum("blue", otherCluster, 1, 0).members[0]
+	}
+
+	w.logf("the features are %+v", features)
+	if c.scales {
+		c.prepareScaling()
+	}
+	if c.hasTLS {
+		for _, s := range w.quorums {
+			s.secure()
+		}
 	}
 
 	settings := pick(w, worldCompactions) + " client.read.replicas=" + pick(w, []string{"auto", "auto", "rack", "observers", "leader"})
@@ -170,6 +201,12 @@ func (c *clientWorld) injectFaults() {
 			c.goOfflineUntil(a, end)
 		}
 	}
+	if c.scales {
+		c.changeMembersUntil(end)
+	}
+	if c.hasTLS {
+		c.rotate()
+	}
 
 	for ; time.Now().Before(end) || len(c.repairs) > 0; time.Sleep(step) {
 		pending := c.repairs
@@ -223,7 +260,7 @@ func (c *clientWorld) injectClientFault() {
 	reset := c.rng.IntN(2) == 0
 	members, self := c.hosts()[:len(c.members)], []netip.Addr{m.IP}
 
-	switch kind := c.rng.IntN(13); {
+	switch kind := c.rng.IntN(14); {
 	case kind < 6 && c.faulty[m]:
 	case kind < 2:
 		c.logf("%v stops for %v", m, d)
@@ -343,8 +380,6 @@ func (c *clientWorld) misroute(m, other *worldMember, d time.Duration) {
 		targets = append(targets, foreign, foreign)
 	}
 	to := pick(c.world, targets)
-	c.misrouted = true
-	c.standbyRefused = c.standbyRefused || to.Port() == peersPort
 
 	c.logf("%s leads to %v for %v, and its clients reconnect", m.at(clientsPort), to, d)
 	c.net.Redirect(m.at(clientsPort), to)
@@ -387,8 +422,8 @@ func (c *clientWorld) checkRecovery() {
 	}
 
 	limit := standbyWithin
-	if c.standbyRefused {
-		limit += standbyPause
+	if c.scales {
+		limit += time.Minute // the wait for a member that was scaled down starts again when a Table moves
 	}
 	within(limit, "all standbys are back", (*worldApp).missingStandby)
 }

@@ -251,6 +251,7 @@ func (h *worldHistory) watchOnce(name string, table *client.Table, prefix string
 	for e, err = range table.Watch(context.Background()) {
 		switch {
 		case err != nil:
+			h.checkError(context.Background(), "the Watch of "+name, err)
 			continue
 		case e.Kind == client.EventLoaded:
 			loadedAt = e.Offset
@@ -318,9 +319,7 @@ func (h *worldHistory) followLog(name string, log *client.Log, reached *atomic.I
 			}
 		})
 
-		if errors.Is(err, client.ErrLogChanged) {
-			h.errorf("%s was told, without a recovery: %v", name, err)
-		}
+		h.checkError(context.Background(), "the read of "+name, err)
 		if errors.Is(err, client.ErrClosed) {
 			return
 		}

@@ -230,7 +230,7 @@ func (s *worldQuorum) acks() int {
 
 func (s *worldQuorum) unready() string {
 	var leaders []raft.NodeID
-	for _, m := range s.members {
+	for _, m := range s.present() {
 		if why, ended := m.over(); ended {
 			return fmt.Sprintf("%v ended by itself: %v", m, why)
 		}

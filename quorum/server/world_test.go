@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,11 +43,11 @@ var (
 // but not their outcome.
 func TestWorlds(t *testing.T) {
 	for _, kind := range []worldKind{
-		{name: "neighbors", fixedSeeds: 4, create: newWorld, run: (*world).run},
-		{name: "clients", fixedSeeds: 12, create: newEmptyWorld, run: runClientWorld},
+		{name: "neighbors", fixedSeeds: 4, shortSeeds: 1, create: newWorld, run: (*world).run},
+		{name: "clients", fixedSeeds: 7, shortSeeds: 2, create: newEmptyWorld, run: runClientWorld},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
-			for _, seed := range worldSeeds(kind.fixedSeeds) {
+			for _, seed := range kind.seeds() {
 				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runWorld(t, kind, seed) })
 			}
 		})
@@ -56,12 +57,18 @@ func TestWorlds(t *testing.T) {
 type worldKind struct {
 	name       string
 	fixedSeeds uint64
+	shortSeeds uint64 // how many of them run with -short
 	create     func(t *testing.T, seed uint64) *world
 	run        func(*world)
 }
 
-// worldSeeds returns the seeds that the flags ask for, or else those from 1 to fixed.
-func worldSeeds(fixed uint64) (seeds []uint64) {
+// seeds returns the seeds that the flags ask for, or else the fixed ones, which begin at 1.
+func (k worldKind) seeds() (seeds []uint64) {
+	fixed := k.fixedSeeds
+	if testing.Short() {
+		fixed = k.shortSeeds
+	}
+
 	switch {
 	case *flagSeed != 0:
 		return []uint64{*flagSeed}
@@ -69,8 +76,6 @@ func worldSeeds(fixed uint64) (seeds []uint64) {
 		for range *flagSeeds {
 			seeds = append(seeds, mathrand.Uint64())
 		}
-	case testing.Short():
-		return []uint64{1} // the race detector makes it ten times slower
 	default:
 		for seed := range fixed {
 			seeds = append(seeds, seed+1)
@@ -96,6 +101,7 @@ func runWorld(t *testing.T, kind worldKind, seed uint64) {
 // world is the state of one seed's run.
 type world struct {
 	t          *testing.T
+	seed       uint64
 	rng        *mathrand.Rand
 	net        *memnet.Network
 	began      time.Time
@@ -108,6 +114,7 @@ type world struct {
 type worldQuorum struct {
 	*world
 	*rig.Quorum
+	worldSecurity
 	name    string
 	members []*worldMember
 	mu      sync.Mutex
@@ -132,6 +139,9 @@ type worldMember struct {
 	unmountedDisk vfs.FS    // its disk, while the volume is not mounted; else nil
 	isolatedSince time.Time // since when it has reached no other member of its quorum; zero if it reaches one
 	process       *process  // nil: it is down
+
+	absent atomic.Bool // it is scaled down
+	lost   atomic.Bool // it has died before a restore
 }
 
 // lines is a log that several may write to.
@@ -163,7 +173,10 @@ func (w *world) errorf(format string, args ...any) {
 }
 
 func newEmptyWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, rng: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
+	return &world{
+		t: t, seed: seed, rng: mathrand.New(mathrand.NewPCG(seed, 1)),
+		net: memnet.New(time.Millisecond), began: time.Now(),
+	}
 }
 
 // drawLinks gives each member a sending rate, and each pair of members a delay. The records are small, so the rates are low.
@@ -214,8 +227,9 @@ func (m *worldMember) launch(kill <-chan struct{}) func(context.Context) error {
 	}
 	m.process = newProcess(Options{
 		Config: m.Config(m.ConfigFile(settings...)), FS: m.Disk, Listen: m.net.Listen, Dial: m.net.DialFrom(m.IP), Kill: kill,
-		Log:  slog.New(slog.NewTextHandler(&m.log, nil)).With("member", m.String()),
-		Rand: mathrand.New(mathrand.NewPCG(m.rng.Uint64(), 2)),
+		AccessFile: m.AccessFile,
+		Log:        slog.New(slog.NewTextHandler(&m.log, nil)).With("member", m.String()),
+		Rand:       mathrand.New(mathrand.NewPCG(m.rng.Uint64(), 2)),
 	})
 	return m.process.run
 }
@@ -276,4 +290,12 @@ func (w *world) healNetwork() {
 			}
 		}
 	}
+}
+
+// must is for steps of the setup that fail only because of a bug.
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
 }

@@ -48,6 +48,18 @@ var clientBugs = []planted{
 		edits: []edit{{"client/writer.go", "	case w.uncertain:\n", "	case w.uncertain && BUG:\n		return at, err\n	case w.uncertain:\n"}},
 	},
 
+	// A call ends early only with an error that the manual names.
+	{
+		name: "a wrong certificate or listener at one address is permanent", within: 60, finds: []string{"has ended early"},
+		edits: []edit{{"client/responder.go", "	if permanent(err) {", "	if permanent(err) && !BUG {"}},
+	},
+
+	// Tables and Logs follow a restore.
+	{
+		name: "an old observer proves that its cluster has a leader", within: 40, finds: []string{"has not followed the restore"},
+		edits: []edit{{"client/cluster.go", "(responder == t.leader ||", "(BUG || responder == t.leader ||"}},
+	},
+
 	// After the faults, every reader is current and every Table has its standby.
 	{
 		name: "a table that does not write stays in its first epoch", within: 40, finds: []string{"has a table that is not current"},
