@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"time"
 )
@@ -362,18 +361,4 @@ func (s *session) mayFindLeader(err error) bool {
 	_, rejected := errors.AsType[*Error](err)
 	misdirected := errors.Is(err, errOtherCluster) || errors.Is(err, errWrongMember) || isWrongServer(err)
 	return s.currentTrouble().served && (rejected || misdirected || errors.Is(err, errKnowsNoLeader))
-}
-
-var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)
-
-// withPeersService adds the operator's Service NAME-peers for each address of a Service NAME-bootstrap. Members without a
-// leader are not ready, so only the former still routes to them.
-func withPeersService(addresses []string) []string {
-	all := slices.Clone(addresses)
-	for _, address := range addresses {
-		if peers := bootstrapService.ReplaceAllString(address, "${1}-peers${2}"); !slices.Contains(all, peers) {
-			all = append(all, peers)
-		}
-	}
-	return all
 }

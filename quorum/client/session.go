@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -168,7 +169,7 @@ func (c *Client) sharedSession(bootstrap []string) *session {
 
 // newSession returns a session with one user. Call leave when done.
 func (c *Client) newSession(bootstrap []string) *session {
-	s := &session{client: *c, bootstrap: withPeersService(bootstrap), users: 1, members: map[string]*member{}, readers: map[*reader]string{}}
+	s := &session{client: *c, bootstrap: clientconfig.WithPeersService(bootstrap), users: 1, members: map[string]*member{}, readers: map[*reader]string{}}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.search.wake = make(chan struct{}, 1)
 	return s

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"runtime/debug"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
 )
 
 // sidecarGCPercent trades CPU time for memory, which every Pod with the sidecar must reserve.
@@ -123,30 +125,41 @@ func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) file
 	}
 }
 
-// findRefusal asks each of several bootstrap servers by itself, and returns the first refusal.
+// findRefusal asks each server that a load tries by itself, and returns the first refusal.
 func (r *remote) findRefusal(ctx context.Context) error {
-	if len(r.bootstrap) == 1 {
+	servers := clientconfig.WithPeersService(r.bootstrap)
+	if len(servers) == 1 {
 		return nil // the load has failed with this server's own error
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.client().Timeout)
-	defer cancel()
 
-	refusals := make([]error, len(r.bootstrap))
+	refusals := make([]error, len(servers))
 	var requests sync.WaitGroup
-	for i, address := range r.bootstrap {
+	for i, address := range servers {
 		requests.Go(func() {
-			log, err := r.client().OpenLog([]string{address}, 0)
-			if err != nil {
-				return
-			}
-			defer log.Close()
-			if err := log.Ping(ctx); filesync.IsRefusal(err) {
+			if err := r.pingOnly(ctx, address); filesync.IsRefusal(err) {
 				refusals[i] = err
 			}
 		})
 	}
 	requests.Wait()
 	return cmp.Or(refusals...)
+}
+
+// pingOnly logs in at one address, and keeps the client from dialing any other.
+func (r *remote) pingOnly(ctx context.Context, address string) error {
+	c := r.client()
+	if dial := c.Dial; dial != nil {
+		c.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) { return dial(ctx, network, address) }
+	}
+	log, err := c.OpenLog([]string{address}, 0)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return log.Ping(ctx)
 }
 
 func (r *remote) syncOnce(ctx context.Context, o filesync.Options, form program.Output) error {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -172,6 +173,25 @@ func TestARefusalIsNoOutage(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The client adds the Service NAME-peers to NAME-bootstrap, and either may lead to no member.
+func TestARefusalAtOneOfTheOperatorsServicesIsNoOutage(t *testing.T) {
+	for _, service := range []string{"orders-bootstrap", "orders-peers"} {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+			m := q.Members[0]
+			q.Net.SetName(service, m.IP)
+			address := strings.Replace(q.Addresses(config.Client)[0], m.Host, "orders-bootstrap", 1)
+
+			s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"), "--timeout=3s", "--bootstrap="+address)
+			time.Sleep(10 * time.Second)
+			s.serves("/readyz", 503, "not been written")
+			m.Kill()
+			s.keeps("a=git")
+			s.logged("this is no outage", 1)
+		})
+	}
 }
 
 func TestAnUnusableFallbackIsLoggedAtTheStart(t *testing.T) {
