@@ -54,7 +54,7 @@ func storeAsEarlierRelease(ctx context.Context, mq *v1alpha1.MetadataQuorum) *ap
 	Expect(err).NotTo(HaveOccurred())
 
 	earlier := &appsv1.ControllerRevision{ObjectMeta: metav1.ObjectMeta{
-		Namespace: mq.Namespace, Name: mq.Name + "-earlier", Labels: current.Labels, OwnerReferences: current.OwnerReferences,
+		Namespace: mq.Namespace, Name: mq.Name + "-0123456789", Labels: current.Labels, OwnerReferences: current.OwnerReferences,
 	}}
 	earlier.Data.Raw, err = json.Marshal(stored)
 	Expect(err).NotTo(HaveOccurred())

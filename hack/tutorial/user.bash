@@ -214,7 +214,7 @@ restore_into_another_namespace() {
 # add_earlier_revision: adds a revision whose keys are not sorted, as operators before 0.12.0 wrote them. Only --raw keeps their order.
 add_earlier_revision() {
 	kubectl get controllerrevision --selector $SELECTOR=orders -o json |
-		jq -c '.items[0] | .metadata |= {name: (.name + "0"), labels, ownerReferences} | .data |= (to_entries | reverse | from_entries)' |
+		jq -c '.items[0] | .metadata |= {name: "orders-0123456789", labels, ownerReferences} | .data |= (to_entries | reverse | from_entries)' |
 		kubectl create --raw "/apis/apps/v1/namespaces/$NAMESPACE/controllerrevisions" -f - >/dev/null
 }
 
