@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -30,6 +31,8 @@ import (
 
 // notablePause is the length from which a pause is logged, between the errors of the libraries.
 const notablePause = time.Second
+
+var onlyLibraries = flag.String("libraries", "", "run only these client libraries, separated by commas")
 
 type library struct {
 	name       string
@@ -101,6 +104,14 @@ func (c *clients) startLibraries(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if *onlyLibraries != "" {
+		names := strings.Split(*onlyLibraries, ",")
+		all = slices.DeleteFunc(all, func(l library) bool { return !slices.Contains(names, l.name) })
+		if len(all) != len(names) {
+			return "", fmt.Errorf("-libraries=%s: want names from libraries_test.go, each once", *onlyLibraries)
+		}
+	}
+
 	for i, l := range all {
 		if err := c.startLibrary(ctx, l, float64(i)/float64(len(all)), env, logger); err != nil {
 			return "", fmt.Errorf("start %s: %w", l.name, err)
