@@ -106,6 +106,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 	}
+	d.Printf("the readers avoid an observer for a minute after its restart, and read at another member meanwhile")
 	if err := d.Summary("demo"); err != nil {
 		return err
 	}
