@@ -318,7 +318,8 @@ func (s *scope) claimFact(pvc *corev1.PersistentVolumeClaim) plan.Claim {
 		}
 	}
 
-	c.Renamed = !resources.IsClaimName(s.mq.Name, pvc.Name)
+	cloned := pvc.Spec.DataSource != nil && pvc.Spec.DataSource.Kind == string(plan.KindClaim)
+	c.Renamed = cloned || !resources.IsClaimName(s.mq.Name, pvc.Name)
 	return c
 }
 

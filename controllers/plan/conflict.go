@@ -10,7 +10,7 @@ import (
 // This file decides how much stops while the identity record, the PVCs and the spec disagree.
 
 // identityConflict keeps every later rule from acting. If only some PVCs are in doubt, it still
-// replaces the broken Pods of the other members.
+// replaces the broken Pods of the other members, and asks a terminating leader to hand off.
 func identityConflict(o Observation) (Step, bool) {
 	if why := conflictOfIdentity(o); why != "" {
 		return stall(v1alpha1.ReasonIdentityConflict, "%s", warnOfLostPods(why))
@@ -22,7 +22,8 @@ func identityConflict(o Observation) (Step, bool) {
 
 	var affected []string
 	for _, c := range o.Claims {
-		if c.Doubt != "" {
+		acceptanceWaits := c.restored() && !c.Parked
+		if c.Doubt != "" || acceptanceWaits {
 			affected = append(affected, o.podName(c.NodeID))
 		}
 	}
@@ -33,6 +34,10 @@ func identityConflict(o Observation) (Step, bool) {
 	s, ok := stall(v1alpha1.ReasonIdentityConflict, "%s", why)
 	if broken, found := replaceNonContributing(o); found && !o.hibernates() {
 		s.Actions = broken.Actions
+	}
+	if len(s.Actions) == 0 && LeaderConfirmed(o) {
+		handoff, _ := terminatingLeader(o)
+		s.Actions = handoff.Actions
 	}
 	return s, ok
 }
@@ -71,8 +76,8 @@ func (o Observation) replanning(other []InitialVoter, c Claim) bool {
 func (c *Claim) acceptedCopy() bool { return c.Accepted && c.FormattedFor != "" }
 
 // acceptRestored lets restored PVCs replace their originals once a user has accepted them. It first
-// writes their UIDs to the identity record, and then updates the PVCs. No member starts on a restored
-// PVC before both are done.
+// writes their UIDs to the identity record, and then updates the PVCs. No member starts on the copy
+// of a marked PVC before both are done.
 func acceptRestored(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return Step{}, false

@@ -103,6 +103,9 @@ func (c *Claim) original() bool { return c.FormattedFor != "" && c.FormattedFor 
 // restored reports whether the PVC has the mark of another one.
 func (c *Claim) restored() bool { return c.FormattedFor != "" && c.FormattedFor != c.UID }
 
+// copied reports whether a user has created the PVC from another one.
+func (c *Claim) copied() bool { return c.restored() || (c.Renamed && !c.original()) }
+
 // copyByName reports whether a user has named the PVC, and nothing shows that it is a member's.
 func copyByName(o *Observation, c *Claim) bool {
 	if !c.Renamed || c.original() {
@@ -121,10 +124,11 @@ func (o Observation) mayBeMember(id int32) bool {
 // claimInStatus returns the PVC that the status names for a member. That is evidence in the next
 // reconcile, so a PVC in doubt never enters the status.
 func (o Observation) claimInStatus(c *Claim) string {
+	acceptedRival := func(other Claim) bool { return other.NodeID == c.NodeID && other.Accepted }
 	switch named := o.Memory.Claims[c.NodeID]; {
 	case c.Doubt == "":
 		return c.Name
-	case named == c.Name, c.Accepted: // see unacceptedCopy
+	case named == c.Name, c.Accepted, slices.ContainsFunc(o.Strays, acceptedRival): // see unacceptedCopy
 		return named
 	}
 	return ""
@@ -194,7 +198,7 @@ func unacceptedCopy(o *Observation, c *Claim) string {
 	case c.restored():
 		evidence = fmt.Sprintf("it has UID %s, but was formatted as %s", c.UID, c.FormattedFor)
 	case copyByName(o, c): // its original had no mark
-		evidence = "the operator gives no PVC such a name"
+		evidence = "the operator has not given it its name"
 	default:
 		return ""
 	}

@@ -157,3 +157,31 @@ func TestTheMessageOfACloneOffersOnlyToRemoveItsLabel(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusedAcceptanceStaysRefusedBesideASecondClone(t *testing.T) {
+	second := func(c *Claim) {
+		c.Name, c.UID = "backup2", "u-backup2"
+		c.Accepted = false
+	}
+	s := Next(quiet(statusWritten, cloned(2, acceptedByUser), cloned(2, second), statusWritten,
+		claimGone("c2"), noPod(2), statusWritten, claimGone("backup2")))
+	if len(s.Actions) > 0 || !strings.Contains(s.Message, "To decide again") {
+		t.Errorf("got %+v, want a stall that asks for a new decision", s)
+	}
+}
+
+func TestTheCloneOfAParkedPVCIsNotDeleted(t *testing.T) {
+	deletes := want(func(w *Want) { w.Observers, w.DeleteWhenScaled = 1, true })
+	got := Next(quiet(cloned(1001), parked(1001), noPod(1001), deletes)).Actions
+	if want := []Action{DeleteClaim{Name: "c1001", UID: "u-c1001", NodeID: 1001}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestAnAcceptanceThatWaitsForAnotherPVCWarnsOfTheLostPod(t *testing.T) {
+	restored := claims(func(c *Claim) { c.UID += "-restored" }, 2)
+	s := Next(quiet(statusWritten, restored, claims(acceptedByUser, 2), noPod(2), cloned(1000)))
+	if want := PodsNotRecreated + " for orders-2"; !strings.Contains(s.Message, want) {
+		t.Errorf("got %q, want %q", s.Message, want)
+	}
+}

@@ -132,7 +132,7 @@ func observerSlots(o Observation) []*Claim {
 
 // mayRun reports whether the member may start. None may before the seal, not even a voter that replan is dropping.
 // An initial voter must also wait until its PVC is recorded as formatted, or it would generate a directory ID other
-// than the planned one. No member starts on a PVC that is in doubt, or whose acceptance is not recorded yet.
+// than the planned one. No member starts on a PVC that is in doubt, or that still has another PVC's mark.
 func (m member) mayRun(o Observation) bool {
 	if o.Identity == nil || !o.Identity.Sealed || m.claim.Doubt != "" || m.claim.restored() {
 		return false

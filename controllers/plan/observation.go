@@ -176,7 +176,7 @@ type Claim struct {
 	UID    types.UID
 	NodeID int32 // -1 if its label is missing or invalid
 
-	Renamed  bool   // neither the operator nor its plugin gives a PVC such a name
+	Renamed  bool   // a user has named it: it is a clone, or its name is none of the operator's or the plugin's
 	Unusable string // why its labels, annotations or owner rule it out, or ""
 	// Doubt says why no Pod may be created on it, and what a user can do. ScreenClaims sets it.
 	Doubt string

@@ -169,8 +169,7 @@ func spareClaims(o Observation) []*Claim {
 		if !c.ofRemovedObserver() {
 			continue
 		}
-		notCopied := !c.restored() && !c.Renamed
-		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && notCopied
+		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && !c.copied()
 		hasVolume := !c.Deleting && !c.VolumeLost && !c.Pending
 		fits := hasVolume && o.Want.Matches(*c)
 		p := o.pod(c.NodeID)
@@ -211,7 +210,7 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 		return acts
 	}
 	for _, c := range o.Claims {
-		if c.ofRemovedObserver() && !c.Deleting && o.pod(c.NodeID) == nil {
+		if c.ofRemovedObserver() && !c.copied() && !c.Deleting && o.pod(c.NodeID) == nil {
 			acts = append(acts, DeleteClaim{Name: c.Name, UID: c.UID, NodeID: c.NodeID})
 		}
 	}

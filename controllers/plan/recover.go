@@ -356,7 +356,8 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 	if i < 0 {
 		revision := o.Revision.Name
 		if !revisionStored(o) && len(o.Revisions) > 0 {
-			revision = o.Revisions[len(o.Revisions)-1].Name
+			newest := o.Revisions[len(o.Revisions)-1].Name
+			revision = append(workingRevisions(o, member{id: c.NodeID}), newest)[0]
 		}
 		return do(v1alpha1.ReasonRecovering, "converting the kept log to a quorum of one voter", CreateRecoverPod{
 			NodeID: c.NodeID, Claim: c.Name, ClaimUID: c.UID, Revision: revision, Verdict: r.Verdict, As: r.NodeID,

@@ -98,6 +98,10 @@ func TestATerminatingLeaderIsAskedOnceToHandOff(t *testing.T) {
 		"also if an earlier handoff has failed": {
 			o: drained(aborted(time.Minute)), reason: handing, actions: []Action{earlyHandoff(1, 0, 2)},
 		},
+		"also beside the clone of a PVC": {
+			o: drained(cloned(1000)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
+			actions: []Action{earlyHandoff(1, 0, 2)},
+		},
 		"not again":              {o: drained(aborted(0)), reason: stopping},
 		"not if all voters stop": {o: drained(deselected(0), deselected(2)), reason: stopping},
 		"not without Services":   {o: quiet(terminating(1)), reason: stopping},

@@ -140,7 +140,7 @@ func cleanUpLeavers(o Observation) []Action {
 	for _, c := range o.Claims {
 		used := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Claim == c.Name })
 		ofRemovedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == ParkedScaled
-		policyDeletes := ofRemovedVoter && o.Want.DeleteWhenScaled
+		policyDeletes := ofRemovedVoter && !c.copied() && o.Want.DeleteWhenScaled
 		if policyDeletes && !used && !c.Deleting {
 			acts = append(acts, DeleteClaim{Name: c.Name, UID: c.UID, NodeID: c.NodeID})
 		}
