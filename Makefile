@@ -204,7 +204,7 @@ test-unit: ## Run all tests but the operator's envtest suite, the long tests and
 
 .PHONY: test-long
 test-long: ## Run the operator's long specs, test-plan and test-core
-	@$(MAKE) --no-print-directory test-envtest test-plan test-core LABELS=long
+	@$(MAKE) --no-print-directory test-envtest test-plan test-core LABELS='long && !weekly'
 
 .PHONY: test-plan
 test-plan: ## Run the long tests of the operator's planner
@@ -230,10 +230,14 @@ PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
-	$(if $(FOCUS)$(filter !long,$(LABELS)),,@hack/tools/released manager)
+	$(if $(FOCUS)$(filter !long weekly,$(LABELS)),,@hack/tools/released manager)
 	$(WITH_ENVTEST) GOGC=400 $(GINKGO) $(NO_COLOR_FLAG) --fail-on-empty --ldflags='-s -w' --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=30m \
-		--label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') \
+		--silence-skips --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') \
 		$(if $(KRAFT_TEST_REPORTS),--output-dir='$(KRAFT_TEST_REPORTS)' --junit-report=$@.xml) ./controllers/envtest
+
+.PHONY: test-operators
+test-operators: ## Upgrade from the earlier operators that the change tier leaves out, and go back, against a real API server
+	@$(MAKE) --no-print-directory test-envtest LABELS=weekly PROCS=1
 
 REALTIME_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=dist --exclude-dir='.?*' '^func TestRealTime' .)))
 .PHONY: test-realtime

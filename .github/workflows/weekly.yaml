@@ -13,7 +13,7 @@ jobs:
         include:
         - {phases: sim-seeds sim-handoff, root: false}
         - {phases: sim-nightly fuzz, root: false}
-        - {phases: histories tenants, root: false}
+        - {phases: histories operators tenants, root: false}
         - {phases: newcomer, root: false}
         - {phases: tools, root: false}
         - {phases: vulncheck, root: false}

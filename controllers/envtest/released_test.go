@@ -32,9 +32,15 @@ const (
 	release090  = "deffcaee"
 	release0100 = "f1781825"
 	release0110 = "c0776bf6"
+	release0120 = "18336754"
 )
 
-// withBuild leaves a busy machine time to compile a release. The Makefile does that first, except with FOCUS.
+// weekly marks the operators between the first and the previous release. Only make test-operators
+// runs them, so that the tests of a change do not grow with each release.
+var weekly = Label("weekly")
+
+// withBuild leaves a busy machine time to compile a release. The Makefile does that first,
+// except with FOCUS and for the weekly specs.
 const withBuild = SpecTimeout(20 * time.Minute)
 
 // released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
@@ -224,10 +230,11 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		expectUntouched(0)
 		writes.expectAllKept(ctx, mq)
 	},
-		Entry("from 0.2.0", release020, withBuild, slow),
-		Entry("from 0.8.0", release080, withBuild, slow),
-		Entry("from 0.9.0", release090, withBuild, slow),
-		Entry("from 0.10.0", release0100, withBuild, slow),
-		Entry("from 0.11.0", release0110, withBuild, slow),
+		Entry("from 0.2.0", release020, withBuild, slow, weekly),
+		Entry("from 0.8.0", release080, withBuild, slow, weekly),
+		Entry("from 0.9.0", release090, withBuild, slow, weekly),
+		Entry("from 0.10.0", release0100, withBuild, slow, weekly),
+		Entry("from 0.11.0", release0110, withBuild, slow, weekly),
+		Entry("from 0.12.0", release0120, withBuild, slow),
 	)
 })
