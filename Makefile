@@ -145,14 +145,15 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 ##@ Test
 
 .PHONY: test
-test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version, and PART=operator or member a half
+test: ## Run the fast tests, including envtest; LONG=1 adds the slow Go tests, KUBERNETES=1.32 selects the API server's version, and PART=operator or member a half
 ifeq ($(shell uname -s),Linux)
-	@echo "test: tests that need root, Java or a browser are not part of this run: see CONTRIBUTING.md."
-	@hack/tools/progress $(MAKE) --no-print-directory test-unit test-envtest test-realtime $(OTHER_PART)
+	@echo "test: $(if $(LONG),,make test-long runs the slow tests, and )other targets run the tests that need root, Java or a browser: see CONTRIBUTING.md."
+	@hack/tools/progress $(MAKE) --no-print-directory test-unit test-envtest test-realtime --silent $(OTHER_PART) \
+		$(if $(LONG),,--assume-old=test-realtime)
 else
 	@echo "test: SKIPPED the tests of the server, the client, the commands and the running operator: they need Linux."
 	@echo "test: running those of consensus, storage, the protocol and the operator's planner."
-	@hack/tools/progress $(MAKE) --no-print-directory test-unit WITH_ENVTEST= UNIT_PACKAGES='$(PORTABLE_PACKAGES)' UNIT_SKIP=
+	@hack/tools/progress $(MAKE) --no-print-directory test-unit WITH_ENVTEST= UNIT_PACKAGES='$(PORTABLE_PACKAGES)'
 endif
 
 # The member's half is quorum/ and the real-time tests. It needs no Kubernetes.
@@ -186,39 +187,30 @@ GO_TEST = GOGC=400 go test $(TEST_FLAGS)
 GOTESTSUM = go run -modfile=hack/tools/test.mod gotest.tools/gotestsum --format=standard-quiet --hide-summary=skipped $(NO_COLOR_FLAG) \
 	$(if $(KRAFT_TEST_REPORTS),--jsonfile-timing-events='$(KRAFT_TEST_REPORTS)/$@.json') --
 # go test starts packages in the order of its arguments. A slow package that started last would run alone.
-SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
-	./quorum/sim ./quorum/storage
+SLOW_PACKAGES = ./quorum/server ./controllers/plan ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum \
+	./quorum/cli ./quorum/sim ./quorum/storage
 
-# Each of these tests of the server needs several seconds of CPU time, so test-core runs it instead of test-unit.
-LONG_TESTS = Delivery|AFleetCostsNoElection|QuorumGrowsFromOneVoterUnderWrites|RollingUpdateWhileObserversAndTablesCatchUp
-# The same for the planner, and test-plan. The pattern also matches the simulation's search for planted bugs, which sim-bugs runs.
-LONG_PLAN_TESTS = PlantedBugs.*AreFound|KilledAnywhereInARecovery|TheForecastOfTheLargestUpdateIsComplete
-
-UNIT_SKIP = -skip '^Test($(LONG_TESTS)|$(LONG_PLAN_TESTS))$$'
-UNIT_PACKAGES = $$({ printf '%s\n' $(SLOW_PACKAGES) && go list -e -tags=$(TEST_TAGS) ./...; } | \
+IF_TESTED = {{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}
+UNIT_PACKAGES = $$({ printf '%s\n' $(SLOW_PACKAGES) && go list -e -tags=$(TEST_TAGS) -f '$(IF_TESTED)' ./...; } | \
 	sed "s|^$$(go list -m)|.|" | grep -vx ./controllers/envtest $(OF_PART))
 
 .PHONY: test-unit
-test-unit: ## Run all tests but the operator's envtest suite, the long tests and the real-time tests
-	@$(WITH_ENVTEST) GOGC=400 $(GOTESTSUM) $(TEST_FLAGS) -tags=$(TEST_TAGS) -timeout=15m $(UNIT_SKIP) $(UNIT_PACKAGES)
+test-unit: ## Run the Go tests without the operator's suite and the real-time tests; with -short, unless LONG=1
+	@$(WITH_ENVTEST) GOGC=400 $(GOTESTSUM) $(TEST_FLAGS) -tags=$(TEST_TAGS) -timeout=30m $(if $(LONG),,-short) $(UNIT_PACKAGES)
 
 .PHONY: test-long
-test-long: ## Run the operator's long specs, test-plan and test-core
-	@$(MAKE) --no-print-directory test-envtest test-plan test-core LABELS='long && !weekly'
-
-.PHONY: test-plan
-test-plan: ## Run the long tests of the operator's planner
-	$(SELECTED) $(GO_TEST) -timeout=1h ./controllers/plan -run '^Test($(LONG_PLAN_TESTS))$$'
+test-long: ## Run what make test leaves out: the slow tests, further seeds, the operator's long specs and the real-time tests
+	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime test-core LONG=1 LABELS='long && !weekly'
 
 .PHONY: test-tools
 test-tools: ## Test the push of an image and the download of an API server; this first compiles crane and setup-envtest
 	$(GO_TEST) -count=1 -tags=tools -timeout=20m ./hack/image ./hack/localkube
 
 .PHONY: test-core
-test-core: ## Run the long tests of the server, those of storage, elections, readers and synced files with more seeds, and the core's expensive assertions
+test-core: ## Run the tests of storage, elections, readers and synced files with more seeds, and the core's expensive assertions
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(SELECTED) $(GO_TEST) -timeout=1h ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
-	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test($(LONG_TESTS)|ReadersSurviveChurn|EveryReaderAdvances)$$' \
+	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^Test(Delivery|ReadersSurviveChurn|EveryReaderAdvances)$$' \
 		-deliveries=24 -churns=4 -logs=12
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/server -run '^TestFleetStaysCurrentThroughAnUpdate$$' -updates=6
 	$(SELECTED) $(GO_TEST) -timeout=1h -tags=$(TEST_TAGS) ./quorum/cli -run '^TestCallersDoNotWaitForTheThrottle$$' -readers=1000
