@@ -53,7 +53,8 @@ func wantFiles(t *testing.T, dir string, pairs ...string) {
 	tree, err := Read(dir, Selection{})
 	must(t, err)
 	got := tree.Files
-	if diff := cmp.Diff(filesOf(pairs...), got); diff != "" {
+	asText := cmp.Transformer("text", func(b []byte) string { return string(b) }) // cmp visits a slice byte by byte
+	if diff := cmp.Diff(filesOf(pairs...), got, asText); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	version, err := os.Readlink(filepath.Join(dir, dataLink))
