@@ -268,7 +268,11 @@ sim-nightly: ## Run the simulation with new seeds for HOURS=n, or until one fail
 
 .PHONY: sim-bugs
 sim-bugs: ## Inject known bugs one at a time, and show how many seeds the simulation needs to find each
-	$(SIM) -run 'TestPlantedBugsAreFound$$|TestPlantedGroupBugs$$|TestBugsOfWholeMembersAreFound$$' -bugs
+	$(SIM) -run 'TestPlantedBugsAreFound$$|TestPlantedGroupBugs$$' -bugs
+
+.PHONY: sim-bugs-worlds
+sim-bugs-worlds: ## Inject known bugs into whole servers and clients, and check that TestWorlds finds each
+	$(SIM) -run 'TestBugsOfWholeMembersAreFound$$' -bugs
 
 .PHONY: sim-handoff
 sim-handoff: ## Simulate 10,000 handoffs each with 3, 5 and 7 voters, and show their duration

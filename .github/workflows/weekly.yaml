@@ -11,7 +11,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-        - {phases: sim-seeds sim-handoff, root: false}
+        - {phases: sim-seeds sim-handoff sim-bugs-worlds, root: false}
         - {phases: sim-nightly fuzz, root: false}
         - {phases: histories operators tenants, root: false}
         - {phases: newcomer, root: false}

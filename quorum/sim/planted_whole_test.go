@@ -60,7 +60,7 @@ var wholeBugs = []planted{
 // TestBugsOfWholeMembersAreFound plants bugs in the server and the client, and expects TestWorlds of quorum/server to find each.
 // The number of seeds varies between runs, because those members use goroutines.
 func TestBugsOfWholeMembersAreFound(t *testing.T) {
-	needs(t, flagBugs, "make sim-bugs")
+	needs(t, flagBugs, "make sim-bugs-worlds")
 	binary := buildWith(t, plantAll(t, slices.Concat(wholeBugs, clientBugs)), "../server")
 	for _, b := range wholeBugs {
 		t.Run("neighbors/"+b.name, func(t *testing.T) { findInWorlds(t, binary, "neighbors", b) })
