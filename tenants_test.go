@@ -59,6 +59,7 @@ func TestMain(m *testing.M) {
 
 // The Pods of the namespaces good and careless run. Those of hostile stay pending.
 func TestOneTeamCannotStopTheOperator(t *testing.T) {
+	need.Long(t)
 	c := startCluster(t)
 	operator := c.startOperator()
 	const single = `{"voters": {"replicas": 1}, "rollout": {"minReadySeconds": 0}}`

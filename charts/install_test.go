@@ -17,6 +17,7 @@ import (
 // TestInstallations follows the procedures of docs/install.md against a real API server, which checks
 // ownership, RBAC and schemas. No Pods run. A quorum named orders must survive all procedures.
 func TestInstallations(t *testing.T) {
+	need.Long(t)
 	need.Uncached()
 	assets := os.Getenv("KUBEBUILDER_ASSETS")
 	if assets == "" {

@@ -25,7 +25,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("A Service for each member", func() {
+var _ = Describe("A Service for each member", long, func() {
 	It("is added and removed by rolling updates under load, and stays in the certificates during a long trial", func(ctx SpecContext) {
 		b := newQuorum().observers(1).mode(v1alpha1.ModeTLS)
 		b.Spec.Rollout.Handoff = &v1alpha1.HandoffSpec{MaxPause: &metav1.Duration{Duration: 2 * time.Second}} // for a busy machine
@@ -112,7 +112,7 @@ var _ = Describe("A Service for each member", func() {
 		expectProducerIDFromEachMember(ctx, mq)
 	}, SpecTimeout(5*time.Minute))
 
-	It("must be its own before a new quorum starts", long, func(ctx SpecContext) {
+	It("must be its own before a new quorum starts", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		foreign := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-0"}}
@@ -129,7 +129,7 @@ var _ = Describe("A Service for each member", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("must be in the user's certificate for the quorum to be Ready, but not for an update", long, func(ctx SpecContext) {
+	It("must be in the user's certificate for the quorum to be Ready, but not for an update", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		issuer, err := identity.NewAuthority("company", time.Now())
@@ -183,7 +183,7 @@ var _ = Describe("A Service for each member", func() {
 		Expect(c.Delete(ctx, new(membersOf(ctx, mq)[key.Name]), client.GracePeriodSeconds(0))).To(Succeed())
 	}, SpecTimeout(3*time.Minute))
 
-	It("outlives a hibernation and a lost disk, and delays only a new member if it is missing", long, func(ctx SpecContext) {
+	It("outlives a hibernation and a lost disk, and delays only a new member if it is missing", func(ctx SpecContext) {
 		b := newQuorum()
 		advertise(v1alpha1.AdvertiseService)(&b.MetadataQuorum)
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}

@@ -58,7 +58,7 @@ var _ = Describe("A new quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("does not reuse a voter's directory id on a volume that was wiped before its first start", func(ctx SpecContext) {
+	It("does not reuse a voter's directory id on a volume that was wiped before its first start", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		member := client.ObjectKey{Namespace: ns, Name: "orders-2"}
@@ -109,8 +109,8 @@ func expectNewDirectoryID(ctx context.Context, mq *v1alpha1.MetadataQuorum, id i
 	}).WithContext(ctx).WithTimeout(time.Second).Should(Succeed())
 }
 
-var _ = Describe("A quorum that is deleted", func() {
-	It("keeps its PVCs, and has its data when it is applied again", long, func(ctx SpecContext) {
+var _ = Describe("A quorum that is deleted", long, func() {
+	It("keeps its PVCs, and has its data when it is applied again", func(ctx SpecContext) {
 		builder := newQuorum().observers(1)
 		op, mq := builder.start(ctx)
 		live := expectCurrent(ctx, mq)
@@ -232,7 +232,7 @@ var _ = Describe("A PVC that was restored or cloned", func() {
 	}, SpecTimeout(time.Minute))
 })
 
-var _ = Describe("A name", func() {
+var _ = Describe("A name", long, func() {
 	It("may have 40 characters, and all derived names are valid", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)

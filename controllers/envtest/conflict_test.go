@@ -25,7 +25,7 @@ func serverSideApply(ctx context.Context, mq *v1alpha1.MetadataQuorum, manager s
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(u), client.FieldOwner(manager))
 }
 
-var _ = Describe("An object with a conflicting name", func() {
+var _ = Describe("An object with a conflicting name", long, func() {
 	foreign := func(ns, name string) metav1.ObjectMeta {
 		return metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{"whose": "somebody else's"}}
 	}
@@ -68,7 +68,7 @@ var _ = Describe("An object with a conflicting name", func() {
 	)
 })
 
-var _ = Describe("A paused quorum", func() {
+var _ = Describe("A paused quorum", long, func() {
 	It("gets storage.whenDeleted: Retain, but not Delete", func(ctx SpecContext) {
 		b := newQuorum().voters(1).mode(v1alpha1.ModeTLS)
 		b.Spec.Storage = &v1alpha1.StorageSpec{WhenDeleted: new(v1alpha1.Delete)}
@@ -106,7 +106,7 @@ var _ = Describe("A paused quorum", func() {
 		Expect(current()).To(HaveEach(HaveField("Annotations", HaveKey("argocd.argoproj.io/sync-options"))))
 	}, SpecTimeout(time.Minute))
 
-	It("gets no writes except its status, and is updated once when it is resumed", long, func(ctx SpecContext) {
+	It("gets no writes except its status, and is updated once when it is resumed", func(ctx SpecContext) {
 		op, mq := newQuorum().observers(1).start(ctx)
 		expectSteadyState(ctx, op, mq)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Paused = new(true) })

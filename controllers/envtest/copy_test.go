@@ -14,7 +14,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("A copy in another namespace", func() {
+var _ = Describe("A copy in another namespace", long, func() {
 	It("loses its Pods and keeps its PVCs, even if a user accepts them", func(ctx SpecContext) {
 		b := newQuorum().voters(1).observers(1)
 		_, original := b.start(ctx)

@@ -35,7 +35,7 @@ func expectReplaced(ctx context.Context, mq *v1alpha1.MetadataQuorum, key client
 }
 
 var _ = Describe("A disrupted quorum", func() {
-	It("allows only one of two concurrent voter evictions", func(ctx SpecContext) {
+	It("allows only one of two concurrent voter evictions", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
@@ -67,7 +67,7 @@ var _ = Describe("A disrupted quorum", func() {
 		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch + 1))
 		Expect(after.Status.Leader.NodeID).NotTo(Equal(before.Status.Leader.NodeID))
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap(), ReportEntryVisibilityFailureOrVerbose)
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
@@ -84,11 +84,11 @@ var _ = Describe("A disrupted quorum", func() {
 		expectCurrent(ctx, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "the container restarts in its Pod")
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap(), ReportEntryVisibilityFailureOrVerbose)
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("recovers when all its Pods are deleted at once", func(ctx SpecContext) {
+	It("recovers when all its Pods are deleted at once", long, func(ctx SpecContext) {
 		op, mq := newQuorum().observers(1).start(ctx)
 		before := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
@@ -110,7 +110,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is not reported as unavailable while its Pods are merely not ready", func(ctx SpecContext) {
+	It("is not reported as unavailable while its Pods are merely not ready", long, func(ctx SpecContext) {
 		_, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
@@ -126,7 +126,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("reports that its majority is down, and deletes nothing that could recover", func(ctx SpecContext) {
+	It("reports that its majority is down, and deletes nothing that could recover", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
@@ -209,7 +209,7 @@ var _ = Describe("A disrupted quorum", func() {
 		op.expectClean()
 	}, SpecTimeout(2*time.Minute))
 
-	It("replaces Pods that have failed permanently", func(ctx SpecContext) {
+	It("replaces Pods that have failed permanently", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		key := memberPod(mq, 1)

@@ -31,7 +31,7 @@ func pdbOf(ctx context.Context, mq *v1alpha1.MetadataQuorum, pool string) *polic
 	return pdb
 }
 
-var _ = Describe("Behind a DNS cache", func() {
+var _ = Describe("Behind a DNS cache", long, func() {
 	It("a drain waits for a replaced voter, and a restarted operator ends the wait of a paused quorum", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns, withDNSCache(time.Hour))
@@ -88,7 +88,7 @@ var _ = Describe("Behind a DNS cache", func() {
 	}, SpecTimeout(3*time.Minute))
 })
 
-var _ = Describe("Maintenance", func() {
+var _ = Describe("Maintenance", long, func() {
 	It("takes observers.maxUnavailable without a restart, and removes no member whose Pod would be rejected", func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).observers(3).start(ctx)
 		revision, uids := expectCurrent(ctx, mq).Status.Revision, uidsOf(ctx, mq)

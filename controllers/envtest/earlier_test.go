@@ -15,7 +15,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("A new quorum beside a retained PV of its name", func() {
+var _ = Describe("A new quorum beside a retained PV of its name", long, func() {
 	It("stalls while an adoption is unfinished, and otherwise starts with a warning", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		b := testQuorum(ns, "q").voters(1)

@@ -41,7 +41,7 @@ func (l *laptop) Look(ctx context.Context, targets []controllers.Target) ([]*sta
 	return responses, errs
 }
 
-var _ = Describe("The plugin's explanation", func() {
+var _ = Describe("The plugin's explanation", long, func() {
 	It("does not expire beside a silent member, or far from the API server", func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).observers(1).start(ctx)
 		mq = expectCurrent(ctx, mq)

@@ -27,8 +27,8 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("Clients outside the cluster", func() {
-	It("connect through node ports and load balancers, whose addresses change without a restart", long, func(ctx SpecContext) {
+var _ = Describe("Clients outside the cluster", long, func() {
+	It("connect through node ports and load balancers, whose addresses change without a restart", func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		inside := startAppender(ctx, mq)
@@ -73,7 +73,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		Expect(externalServices(ctx, mq.Namespace)).To(BeEmpty())
 	})
 
-	It("get a route for each member, and the status shows the Gateway's rejections", long, func(ctx SpecContext) {
+	It("get a route for each member, and the status shows the Gateway's rejections", func(ctx SpecContext) {
 		install := func(kind, version string) {
 			var crd apiextensionsv1.CustomResourceDefinition
 			Expect(yaml.Unmarshal(fmt.Appendf(nil, routeCRD, strings.ToLower(kind), kind, version), &crd)).To(Succeed())

@@ -189,7 +189,7 @@ var _ = Describe("A fault at every API call of a bootstrap and a rolling update"
 
 		hit, calls := f.end()
 		Expect(hit).To(BeNumerically(">", 0))
-		AddReportEntry("faults", fmt.Sprintf("%d of %d calls", hit, calls))
+		AddReportEntry("faults", fmt.Sprintf("%d of %d calls", hit, calls), ReportEntryVisibilityFailureOrVerbose)
 		expectSteadyState(ctx, op, mq)
 	}
 	for _, kind := range []fault{callFails, callLost, callConflicts, callLate} {

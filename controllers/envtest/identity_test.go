@@ -13,7 +13,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("An identity record that a user has damaged", func() {
+var _ = Describe("An identity record that a user has damaged", long, func() {
 	It("is reported, restarts no member, and is rebuilt from the PVCs when it is deleted", func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		clusterID := expectCurrent(ctx, mq).Status.ClusterID

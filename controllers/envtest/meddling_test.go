@@ -57,10 +57,10 @@ func expectClaimsRelabelled(rules *oracle, claims ...client.Object) {
 	rules.violations = nil
 }
 
-var _ = Describe("A manual change", func() {
+var _ = Describe("A manual change", long, func() {
 	const off = `{"kraft-operator.io/quorum":null}`
 
-	It("of labels is reverted, and nothing is replaced", long, func(ctx SpecContext) {
+	It("of labels is reverted, and nothing is replaced", func(ctx SpecContext) {
 		b := newQuorum().voters(1).observers(1)
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}
 		op, mq := b.start(ctx)

@@ -76,7 +76,7 @@ var _ = Describe("Observers", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("have their PVCs deleted if whenScaled is Delete", func(ctx SpecContext) {
+	It("have their PVCs deleted if whenScaled is Delete", long, func(ctx SpecContext) {
 		b := newQuorum().voters(1).observers(1)
 		b.Spec.Storage = &v1alpha1.StorageSpec{WhenScaled: new(v1alpha1.Delete)}
 		_, mq := b.start(ctx)
@@ -85,7 +85,7 @@ var _ = Describe("Observers", func() {
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
 	}, SpecTimeout(time.Minute))
 
-	It("can be scaled by any field manager, because the operator owns no field of the spec", func(ctx SpecContext) {
+	It("can be scaled by any field manager, because the operator owns no field of the spec", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		manifest := func(withObservers bool) map[string]any {
@@ -132,7 +132,7 @@ var _ = Describe("Observers", func() {
 		}
 	}, SpecTimeout(time.Minute))
 
-	It("never change what the PDBs protect", func(ctx SpecContext) {
+	It("never change what the PDBs protect", long, func(ctx SpecContext) {
 		_, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		budget := func(name string) policyv1.PodDisruptionBudgetSpec {

@@ -27,7 +27,7 @@ func (m openShiftKinds) RESTMapping(kind schema.GroupKind, versions ...string) (
 	return m.RESTMapper.RESTMapping(kind, versions...)
 }
 
-var _ = DescribeTable("The user and the groups of a Pod", func(ctx SpecContext, openShift bool) {
+var _ = DescribeTable("The user and the groups of a Pod", long, func(ctx SpecContext, openShift bool) {
 	ns := newNamespace(ctx)
 	kinds, want := c.RESTMapper(), Not(BeNil())
 	if openShift {
@@ -44,7 +44,7 @@ var _ = DescribeTable("The user and the groups of a Pod", func(ctx SpecContext, 
 	Entry("are set in any other cluster", false, SpecTimeout(time.Minute)),
 )
 
-var _ = DescribeTable("A user ID that is unset with kubectl", func(ctx SpecContext, command, user string, want OmegaMatcher) {
+var _ = DescribeTable("A user ID that is unset with kubectl", long, func(ctx SpecContext, command, user string, want OmegaMatcher) {
 	ns, kubeconfig := newNamespace(ctx), filepath.Join(GinkgoT().TempDir(), "kubeconfig")
 	Expect(os.WriteFile(kubeconfig, adminKubeConfig, 0o600)).To(Succeed())
 	kubectl := exec.CommandContext(ctx, filepath.Join(os.Getenv("KUBEBUILDER_ASSETS"), "kubectl"),

@@ -131,7 +131,7 @@ func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map
 	return nodes
 }
 
-var _ = Describe("The scheduler, with the default spread of voters", Ordered, func() {
+var _ = Describe("The scheduler, with the default spread of voters", long, Ordered, func() {
 	BeforeAll(startScheduler)
 	DescribeTable("gives each a node of its own",
 		func(ctx SpecContext, pool string, voters int, zones ...string) {

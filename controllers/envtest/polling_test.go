@@ -34,7 +34,7 @@ func (a *watchedAdmin) Look(ctx context.Context, targets []controllers.Target) (
 	return responses, errs
 }
 
-var _ = DescribeTable("The operator checks a steady quorum at its leader, and reports its data limit", func(ctx SpecContext, production bool) {
+var _ = DescribeTable("The operator checks a steady quorum at its leader, and reports its data limit", long, func(ctx SpecContext, production bool) {
 	ns := newNamespace(ctx)
 	admin := &watchedAdmin{QuorumAdmin: controllers.NewAdmin(nil)}
 	startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) {

@@ -16,7 +16,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("A quorum that lost most of its disks", func() {
+var _ = Describe("A quorum that lost most of its disks", long, func() {
 	It("continues from the remaining disk once a user has accepted the loss, and grows again", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		kind := &withoutRecoveries{}
@@ -56,7 +56,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(5*time.Minute))
 
-	It("continues from an observer's disk if no other is left", long, func(ctx SpecContext) {
+	It("continues from an observer's disk if no other is left", func(ctx SpecContext) {
 		op, mq := newQuorum().voters(1).observers(1).start(ctx)
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")

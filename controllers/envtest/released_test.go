@@ -163,7 +163,7 @@ var _ = Describe("The released operator", func() {
 	}, withBuild, slow)
 })
 
-var _ = Describe("A quorum of a released operator", func() {
+var _ = Describe("A quorum of a released operator", long, func() {
 	It("is adopted without a restart, and with only the necessary writes", func(ctx SpecContext) {
 		mq := released(ctx)
 		writes := startAppender(ctx, mq)

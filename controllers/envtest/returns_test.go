@@ -77,7 +77,7 @@ func expectUntouched(ctx context.Context, objects []client.Object) {
 	}
 }
 
-var _ = Describe("A lost Pod", func() {
+var _ = Describe("A lost Pod", long, func() {
 	It("returns to its own PVC beside a user's copies of all objects", func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).observers(1).start(ctx)
 		expectCurrent(ctx, mq)
@@ -131,7 +131,7 @@ var _ = Describe("A lost Pod", func() {
 		Entry("of all voters", long, SpecTimeout(3*time.Minute), int32(3), []string{"q-0", "q-1", "q-2"}),
 	)
 
-	It("gets the new revision if a policy rejects only the old one", long, func(ctx SpecContext) {
+	It("gets the new revision if a policy rejects only the old one", func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		old := expectCurrent(ctx, mq).Status.Revision
 		op.stop()
@@ -148,7 +148,7 @@ var _ = Describe("A lost Pod", func() {
 		eventuallyEvents(ctx, mq, "RevisionRejected").Should(ContainElement(ContainSubstring("instead of " + old)))
 	}, SpecTimeout(3*time.Minute))
 
-	It("returns once if the new revision exceeds a quota, and is updated when that is raised", long, func(ctx SpecContext) {
+	It("returns once if the new revision exceeds a quota, and is updated when that is raised", func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).start(ctx)
 		old := expectCurrent(ctx, mq).Status.Revision
 		memory := func(size string) corev1.ResourceList {

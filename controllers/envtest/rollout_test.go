@@ -52,7 +52,7 @@ func expectOneElection(before, after *v1alpha1.MetadataQuorum) {
 	Expect(handoff.FromEpoch).To(Equal(before.Status.Leader.Epoch))
 	Expect(handoff.ToEpoch).To(Equal(after.Status.Leader.Epoch))
 	Expect(handoff.WriteGap).NotTo(BeNil())
-	AddReportEntry("write gap of the handoff", handoff.WriteGap.Duration)
+	AddReportEntry("write gap of the handoff", handoff.WriteGap.Duration, ReportEntryVisibilityFailureOrVerbose)
 }
 
 // watchSpecs checks that no Pod's spec changes during its life.
@@ -121,7 +121,7 @@ var _ = Describe("A rolling upgrade", func() {
 		}
 		expectUntouched()
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap(), ReportEntryVisibilityFailureOrVerbose)
 
 		By("checking the events")
 		eventuallyEvents(ctx, mq, "LeadershipTransferred").
@@ -140,7 +140,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("switches to a newer image at once, and rolls back without rendering again", func(ctx SpecContext) {
+	It("switches to a newer image at once, and rolls back without rendering again", long, func(ctx SpecContext) {
 		op, mq := newQuorum().image(imageA).start(ctx)
 		before := expectCurrent(ctx, mq)
 		change(ctx, mq, setImage(imageB))
@@ -178,7 +178,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("updates a single voter, which is unavailable meanwhile", func(ctx SpecContext) {
+	It("updates a single voter, which is unavailable meanwhile", long, func(ctx SpecContext) {
 		op, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
@@ -228,7 +228,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, first, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is not triggered by a new operator with another image and another rendering", func(ctx SpecContext) {
+	It("is not triggered by a new operator with another image and another rendering", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		old := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -257,7 +257,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("follows the operator's image with upgradePolicy Follow", func(ctx SpecContext) {
+	It("follows the operator's image with upgradePolicy Follow", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		old := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1)
@@ -269,7 +269,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectRolled(ctx, mq, imageB)
 	}, SpecTimeout(2*time.Minute))
 
-	It("stops at the first member that cannot start, says why, and continues with a corrected spec", func(ctx SpecContext) {
+	It("stops at the first member that cannot start, says why, and continues with a corrected spec", long, func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:doesnotexist"
 		runner.BreakImage(broken, true)
 		op, mq := newQuorum().start(ctx)
@@ -293,7 +293,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("repairs a quorum that a bad spec has broken, and restarts healthy members last", func(ctx SpecContext) {
+	It("repairs a quorum that a bad spec has broken, and restarts healthy members last", long, func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:neverbuilt"
 		runner.BreakImage(broken, true)
 		op, mq := newQuorum().image(broken).start(ctx)
@@ -305,7 +305,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("does not start if the API server would reject the new Pods", func(ctx SpecContext) {
+	It("does not start if the API server would reject the new Pods", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
@@ -335,7 +335,7 @@ var _ = Describe("A rolling upgrade", func() {
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 
-	DescribeTable("completes under a quota without a spare Pod", func(ctx SpecContext, observers, refused int32) {
+	DescribeTable("completes under a quota without a spare Pod", long, func(ctx SpecContext, observers, refused int32) {
 		_, mq := newQuorum().observers(observers).start(ctx)
 		expectCurrent(ctx, mq)
 		room := 3 + int(observers)

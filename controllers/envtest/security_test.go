@@ -89,7 +89,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(expectCurrent(ctx, mq).Status.Leader.Epoch).To(Equal(epoch))
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("appends", fmt.Sprintf("%d, longest gap %s", writes.Count(), writes.LongestGap()))
+		AddReportEntry("appends", fmt.Sprintf("%d, longest gap %s", writes.Count(), writes.LongestGap()), ReportEntryVisibilityFailureOrVerbose)
 		shown := string(said.Contents()) + allShown(ctx, mq)
 		Expect(strings.Contains(shown, "Changed a Secret") && strings.Contains(shown, "Reloaded access files")).To(BeTrue(), "the logs were not searched")
 		for _, secret := range secrets {

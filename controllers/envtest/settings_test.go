@@ -25,7 +25,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("Settings of the spec", func() {
+var _ = Describe("Settings of the spec", long, func() {
 	It("name the topic and configure members, and a mistake restarts none", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
@@ -61,7 +61,7 @@ var _ = Describe("Settings of the spec", func() {
 		Expect(runner.Log(memberPod(mq, 0))).NotTo(ContainSubstring(`"level":"INFO"`))
 	})
 
-	It("add labels and annotations to existing objects, and remove them", long, func(ctx SpecContext) {
+	It("add labels and annotations to existing objects, and remove them", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).mode(v1alpha1.ModeTLS)
@@ -151,7 +151,7 @@ var _ = Describe("Settings of the spec", func() {
 	})
 })
 
-var _ = Describe("The zone of a member", func() {
+var _ = Describe("The zone of a member", long, func() {
 	It("is unknown without access to Nodes, and then reaches status and clients without a restart", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		withNodes := func(zone string) operatorOption {

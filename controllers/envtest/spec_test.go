@@ -77,7 +77,7 @@ var _ = Describe("A bad spec", func() {
 		Entry("a cluster id that is added later and differs from the actual one", `{}`, `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, "copy status.clusterID", SpecTimeout(10*time.Second)),
 	)
 
-	It("is not confused with a valid one that spells out defaults or adds its own cluster id", func(ctx SpecContext) {
+	It("is not confused with a valid one that spells out defaults or adds its own cluster id", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		Expect(c.Create(ctx, custom(ns, "q", `{}`))).To(Succeed())
 		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q"}}

@@ -47,8 +47,8 @@ var (
 
 const defaultTimeout = 30 * time.Second
 
-// long marks the specs that make test leaves to make test-long. They take long, repeat a scenario with
-// faults or variations, or combine several features.
+// long marks the specs that make test leaves to make test-long. make test keeps one spec for each
+// main operation, such as an update, a failover or a restore.
 var long = Label("long")
 
 // slow marks specs that start first, so that the other processes do not wait for them at the end.

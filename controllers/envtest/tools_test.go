@@ -78,7 +78,7 @@ func exposedToArgoCD(application string, claims map[string]corev1.PersistentVolu
 	return exposed
 }
 
-var _ = Describe("Tools that delete and restore", func() {
+var _ = Describe("Tools that delete and restore", long, func() {
 	It("find no PVC to prune, and PVCs of earlier operators get the same protection", func(ctx SpecContext) {
 		op, mq := newQuorum().voters(1).observers(1).start(ctx)
 		expectCurrent(ctx, mq)
@@ -103,7 +103,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", long, func(ctx SpecContext) {
+	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", func(ctx SpecContext) {
 		b := newQuorum().observers(1)
 		b.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"metadata":{"annotations":{"escaped":"<a> & ü"}}}`)}
 		op, mq := b.start(ctx)
@@ -157,7 +157,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		Expect(membersOf(ctx, mq)["q-0"].OwnerReferences).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 
-	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", long, func(ctx SpecContext) {
+	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", func(ctx SpecContext) {
 		b := newQuorum().observers(1)
 		op, mq := b.start(ctx)
 		before := expectCurrent(ctx, mq)

@@ -46,7 +46,7 @@ func (l *refusingLeader) HandOff(context.Context, controllers.Target, status.Han
 	return nil, &status.Problem{Message: "not now"}
 }
 
-var _ = Describe("A leader trial", func() {
+var _ = Describe("A leader trial", long, func() {
 	withTrial := func() *quorumBuilder {
 		b := newQuorum().image(imageA)
 		b.Spec.Rollout.LeaderTrial = &metav1.Duration{Duration: time.Hour}
@@ -76,7 +76,7 @@ var _ = Describe("A leader trial", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is not repeated for a late revert, and warns when a drain ends it", long, func(ctx SpecContext) {
+	It("is not repeated for a late revert, and warns when a drain ends it", func(ctx SpecContext) {
 		_, mq := withTrial().start(ctx)
 		first := expectCurrent(ctx, mq).Status
 		change(ctx, mq, setImage(imageB))
@@ -107,7 +107,7 @@ var _ = Describe("A leader trial", func() {
 		eventuallyEvents(ctx, mq, "ImageReverted").Should(HaveLen(1))
 	}, SpecTimeout(3*time.Minute))
 
-	It("is reverted by another operator, which restarts the follower if the leader refuses to hand back", long, func(ctx SpecContext) {
+	It("is reverted by another operator, which restarts the follower if the leader refuses to hand back", func(ctx SpecContext) {
 		first, mq := withTrial().start(ctx)
 		old := expectCurrent(ctx, mq).Status.Leader
 		change(ctx, mq, setImage(imageB))
@@ -123,7 +123,7 @@ var _ = Describe("A leader trial", func() {
 	}, SpecTimeout(3*time.Minute))
 })
 
-var _ = Describe("A first deployment", func() {
+var _ = Describe("A first deployment", long, func() {
 	It("is Ready without waiting for minReadySeconds, which a restart does wait for", func(ctx SpecContext) {
 		b := newQuorum().voters(1).observers(1)
 		b.Spec.Rollout.MinReadySeconds = new(int32(3600))

@@ -19,7 +19,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("Volumes", func() {
+var _ = Describe("Volumes", long, func() {
 	It("get storage.volumeAttributesClassName without a restart, and report a class that the driver rejects", func(ctx SpecContext) {
 		_, mq := newQuorum().voters(1).start(ctx)
 		expectCurrent(ctx, mq)

@@ -46,7 +46,7 @@ func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32
 }
 
 var _ = Describe("The voters", func() {
-	It("that join get no Pods before the PDB counts them, and block drains while a quota rejects them", func(ctx SpecContext) {
+	It("that join get no Pods before the PDB counts them, and block drains while a quota rejects them", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		var frozen atomic.Bool // while set, PDB writes fail
 		var failed atomic.Int32
@@ -115,7 +115,7 @@ var _ = Describe("The voters", func() {
 		one := expectVoters(ctx, mq, 0)
 		Expect(one.Status.Leader.Epoch-three.Status.Leader.Epoch).To(BeNumerically("<=", 1), "one election at most")
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap(), ReportEntryVisibilityFailureOrVerbose)
 		var parked []string
 		for _, pvc := range claimsOf(ctx, mq) {
 			if pvc.Annotations[v1alpha1.AnnotationParked] != "" {

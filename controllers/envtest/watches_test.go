@@ -47,7 +47,7 @@ func (a *heldPolls) idle() bool {
 
 // A poll would also find these changes, but up to 30 seconds later. The specs hold the polls instead of measuring that time, so
 // they fail without the watch and pass on a busy machine. Each has a new operator, in whose queue no requeue is pending.
-var _ = Describe("With the intervals of production, a watch makes the operator", Ordered, ContinueOnFailure, slow, func() {
+var _ = Describe("With the intervals of production, a watch makes the operator", long, Ordered, ContinueOnFailure, slow, func() {
 	var mq *v1alpha1.MetadataQuorum
 	var op *operator
 	var admin *heldPolls

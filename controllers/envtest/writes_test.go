@@ -21,7 +21,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("The operator's writes", func() {
+var _ = Describe("The operator's writes", long, func() {
 	It("stop while a busy quorum only appends", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		reads := &faultyAPI{pick: func(int, bool) bool { return false }}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
@@ -101,6 +102,7 @@ func (f forecasts) restartedBy(t *testing.T, change func()) []string {
 }
 
 func TestExplainFileAndRestart(t *testing.T) {
+	need.Long(t)
 	f := forecasts{Cluster: quorumtest.Start(t), orders: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders"}}}
 	const one = "voters: {replicas: 1}, observers: {replicas: 1}"
 	if got := f.predict(t, one); !got.New || got.Stalled || !slices.Equal(got.Started, []string{"orders-0", "orders-1000"}) {

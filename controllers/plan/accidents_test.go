@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file lets every accident with a node or a volume happen to one member, or to a majority. The user then does only
@@ -69,6 +70,7 @@ func closeNode(node PinnedNode) func(*accident, *modelPod, *modelClaim) {
 }
 
 func TestFollowingTheAdviceEndsWell(t *testing.T) {
+	need.Long(t)
 	victims := map[string][]int32{"the leader": {0}, "a follower": {2}, "an observer": {1000}, "both followers": {1, 2}}
 	for name, happen := range accidents {
 		for whom, ids := range victims {

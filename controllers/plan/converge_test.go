@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // reconcile runs the operator once (observe, plan, act, report), in which act fails after `works` actions.
@@ -172,6 +173,7 @@ func TestOneHandoffPerRoll(t *testing.T) {
 // crash meanwhile, provided that those faults alone leave a majority. Reverting the spec repairs the
 // quorum without manual action.
 func TestOneBrokenMemberAtMost(t *testing.T) {
+	need.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		voters := rapid.SampledFrom([]int32{3, 5}).Draw(t, "voters")
 		m := newModel(voters, rapid.Int32Range(0, 2).Draw(t, "observers"), t.Fatalf)

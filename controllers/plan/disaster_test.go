@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories of a quorum with a backup: it hibernates, loses everything and is applied again,
@@ -21,6 +22,7 @@ func TestDisasterHistories(t *testing.T) {
 
 // Each planted bug hides a fact from the planner.
 func TestPlantedBugsInDisastersAreFound(t *testing.T) {
+	need.Long(t)
 	for _, bug := range []struct {
 		name, failure string
 		hide          change

@@ -22,6 +22,10 @@ func longHistories() uint64 { return (*histories + 3) / 4 }
 func playAll(t *testing.T, count uint64, play func(seed uint64) (failure string)) {
 	t.Helper()
 	t.Parallel()
+	if testing.Short() {
+		count = min(count, 10)
+	}
+
 	failed := 0
 	for i := uint64(0); i < count && failed < 5; i++ {
 		if i > 0 && i%5000 == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 func accepted(Action) Finding { return Finding{} }
@@ -188,6 +189,7 @@ func TestForecasts(t *testing.T) {
 }
 
 func TestTheForecastOfTheLargestUpdateIsComplete(t *testing.T) {
+	need.Long(t)
 	slow := want(func(w *Want) { w.MinReady, w.LeaderTrial = time.Minute, time.Hour })
 	f := Predict(build(7, 128, upgrade(), slow), accepted)
 	if f.Incomplete || f.Stalls || len(f.Restarted) != 7+128 {

@@ -16,10 +16,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestConvergence runs new random histories each time, and shrinks one that fails.
 func TestConvergence(t *testing.T) {
+	need.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		env := environmentOf(rapid.Uint64().Draw(t, "environment"))
 		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, env, nil, t.Fatalf)
@@ -61,6 +63,7 @@ func TestHistoryInWhichAScaleUpWaitsForALostDisk(t *testing.T) {
 // Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
 // with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {
+	need.Long(t)
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {
 			if o.Identity != nil && o.View != nil {

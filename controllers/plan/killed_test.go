@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestKilledAnywhereInARecovery kills the operator after each action of each reconcile, from the
 // accepted verdict until the quorum has its full size again. The next operator starts at once, or
 // after ten minutes.
 func TestKilledAnywhereInARecovery(t *testing.T) {
+	need.Long(t)
 	for i, loss := range []majorityLoss{
 		{name: "two of three disks", voters: 3, disks: []int32{0, 1}, kept: 2},
 		{name: "two of three nodes", voters: 3, nodes: []int32{0, 1}, kept: 2},

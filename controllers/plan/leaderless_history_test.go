@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories in which a NetworkPolicy separates the members, also in the middle of an update. The user
@@ -38,6 +39,7 @@ func TestLeaderlessHistoriesThatOnceFailed(t *testing.T) {
 }
 
 func TestPlantedBugsWithoutALeaderAreFound(t *testing.T) {
+	need.Long(t)
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {
 			hide(&o)

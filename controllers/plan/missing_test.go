@@ -6,11 +6,14 @@ import (
 	"runtime/debug"
 	"slices"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // A user can remove a finalizer, and the operator reads each kind of object from a cache of its own. So any Pod or PVC can be
 // missing from any observation. This test removes one from each observation of the histories.
 func TestAnyPodOrPVCMayBeMissing(t *testing.T) {
+	need.Long(t)
 	random := rand.New(rand.NewPCG(*firstHistory, 0))
 	planAndReport := func(o Observation) {
 		defer func() {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories in which the spec is wrong for a while.
@@ -34,6 +35,7 @@ func TestMistakeHistories(t *testing.T) {
 
 // Each planted bug hides a fact from the planner, or drops a precondition.
 func TestPlantedBugsInCorrectionsAreFound(t *testing.T) {
+	need.Long(t)
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {
 			if o.Identity != nil {

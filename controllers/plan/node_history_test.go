@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories of a quorum on local disks, whose nodes are cordoned, tainted, drained and deleted, also
@@ -30,6 +31,7 @@ func TestNodeHistoryWithUnstableLeadership(t *testing.T) {
 }
 
 func TestPlantedBugsInMovesAreFound(t *testing.T) {
+	need.Long(t)
 	for _, bug := range []struct {
 		name, failure string
 		plan          func(Observation) Step

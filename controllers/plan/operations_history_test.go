@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories of routine operations: updates in waves, early and late reverts
@@ -25,6 +26,7 @@ func TestOperationHistoryInWhichTheWayBackIsCutOff(t *testing.T) {
 }
 
 func TestPlantedBugsInOperationsAreFound(t *testing.T) {
+	need.Long(t)
 	blind := func(hide change) func(*model) {
 		return func(m *model) {
 			m.plan = func(o Observation) Step {

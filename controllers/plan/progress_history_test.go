@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random changes with slow Pods, a short rollout.memberTimeout and long trials. Two
@@ -42,6 +43,7 @@ func TestProgressHistoriesThatOnceFailed(t *testing.T) {
 }
 
 func TestPlantedBugsInProgressAreFound(t *testing.T) {
+	need.Long(t)
 	inStep := func(edit func(Observation, *Step)) func(*model) {
 		return func(m *model) {
 			m.plan = func(o Observation) Step {

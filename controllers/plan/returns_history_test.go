@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // These histories lose Pods beside users' copies and revisions that admission rejects. The checks
@@ -19,6 +21,7 @@ func TestLostPodHistories(t *testing.T) {
 }
 
 func TestPlantedBugsInLostPodsAreFound(t *testing.T) {
+	need.Long(t)
 	for failure, edit := range map[string]func(Observation, *Step){
 		"a member gets no Pod": func(o Observation, s *Step) {
 			if len(o.Strays) > 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // Each test in this file is one order of events from which the quorum must recover. They run on the
@@ -434,6 +435,7 @@ func (m *model) acceptVerdict() {
 // The nodes return after the PVC is marked, after the lost PVCs are parked, or after the first of
 // their Pods is deleted.
 func TestOldMajorityReturnsDuringRecovery(t *testing.T) {
+	need.Long(t)
 	for passes := 1; passes <= 3; passes++ {
 		for _, seconds := range []int{0, 1, 5} { // until the next reconcile
 			m := formed(t, 3)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 var allMembers = []int32{0, 1, 2, 1000, 1001}
@@ -241,6 +242,7 @@ func TestAddressHistories(t *testing.T) {
 }
 
 func TestPlantedBugsInAddressChangesAreFound(t *testing.T) {
+	need.Long(t)
 	for failure, hide := range map[string]change{
 		"changes its address": func(o *Observation) { o.Security.NewAddresses = Finding{} },
 		"is left over": func(o *Observation) {

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // This file plays random histories of rolling updates: observers go down or get no PVC, revisions start but cannot lead, and
@@ -40,6 +41,7 @@ const handingBack = "handing back"
 
 // Each planted bug hides a fact from the planner, or changes its step.
 func TestPlantedBugsInUpdatesAreFound(t *testing.T) {
+	need.Long(t)
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {
 			o.Pods, o.Claims = slices.Clone(o.Pods), slices.Clone(o.Claims)

@@ -16,10 +16,12 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
 func TestADeletedQuorumCanBeCreatedAgain(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	cluster := sharedCluster(t)
 	// start creates a quorum with one key.

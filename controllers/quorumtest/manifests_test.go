@@ -20,6 +20,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // documentedManifests returns each MetadataQuorum of the manual and the samples, and each part of one.
@@ -61,6 +62,7 @@ func bucketToRestore(mq *v1alpha1.MetadataQuorum) string {
 }
 
 func TestEveryDocumentedManifestRuns(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	cluster := sharedCluster(t)
 	for name, manifest := range documentedManifests(t) {
@@ -87,6 +89,7 @@ func TestEveryDocumentedManifestRuns(t *testing.T) {
 }
 
 func TestAwaitReadyNamesTheFieldThatCannotRun(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	cluster := sharedCluster(t)
 	fields := map[string]string{

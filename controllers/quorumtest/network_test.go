@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
@@ -71,6 +72,7 @@ func TestAClientConnectsWithTLSAndThroughALoadBalancer(t *testing.T) {
 // A listener on :8080 would disturb other tests on this machine, so this one takes the ports only on
 // the addresses of the next Pods. It must not run in parallel.
 func TestAQuorumRunsWhileAnotherProgramHasItsPorts(t *testing.T) {
+	need.Long(t)
 	cluster := sharedCluster(t)
 	addressOfFirstPod := func(namespace string) netip.Addr {
 		var pod corev1.Pod

@@ -448,6 +448,7 @@ func dashboardQueries(t *testing.T) map[string][]string {
 
 func prometheusProgram(t *testing.T) string {
 	t.Helper()
+	need.Long(t)
 	need.Uncached()
 	var why bytes.Buffer
 	find := exec.CommandContext(t.Context(), "../tools/program", "prometheus")

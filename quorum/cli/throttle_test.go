@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
@@ -24,6 +25,7 @@ var readersOfEachKind = flag.Int("readers", 60, "how many consumers, Tables with
 // A voter delays its responses to many readers. No write, Sync or command may wait for that. The time is
 // virtual, so the readers cost no CPU time.
 func TestCallersDoNotWaitForTheThrottle(t *testing.T) {
+	need.Long(t)
 	for name, o := range map[string]memquorum.Options{
 		"at the leader":  {Voters: 3, Properties: []string{"client.read.replicas=leader"}},
 		"at all voters":  {Voters: 3},

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
@@ -53,6 +54,7 @@ func (d *cachingDialer) replace(m *memquorum.Member, cachedFor time.Duration) {
 // A seed draws how long each old address stays in the cache. New connections take 3 s, as when a fleet connects to one member, so
 // a table needs its next one before its member stops.
 func TestTablesKeepContactThroughAnUpdateBehindADNSCache(t *testing.T) {
+	need.Long(t)
 	for seed := range *cachedUpdates {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
@@ -216,6 +217,7 @@ func TestStandbyIsWhereTheTableWouldReadNext(t *testing.T) {
 }
 
 func TestIdleFleetMakesNoHandshake(t *testing.T) {
+	need.Long(t)
 	for _, observers := range []int{0, 2} {
 		o := memquorum.Options{Voters: 3 - observers, Observers: observers}
 		withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
@@ -251,6 +253,7 @@ func TestTableStaysAtALeaderThatHandsOff(t *testing.T) {
 
 // New connections take 20 s here, as they do while a fleet connects to a member with little CPU.
 func TestTableNeedsNoNewConnectionWhenItsMemberGoes(t *testing.T) {
+	need.Long(t)
 	for _, observers := range []int{0, 1, 3} {
 		for name, c := range map[string]struct {
 			fault func(*memquorum.Quorum, *memquorum.Member)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -39,6 +40,7 @@ func (d *driver) appendTo(i, keys int) raft.RequestID {
 // With the defaults, overwriting the same keys never fills a volume of any of these sizes. No append
 // is rejected, and free space stays above the reserve.
 func TestWhatIsReplacedNeverFillsAVolume(t *testing.T) {
+	need.Long(t)
 	for _, volume := range []int64{16 << 20, 64 << 20} {
 		t.Run(fmt.Sprint(volume>>20, " MiB"), func(t *testing.T) {
 			d := newDriver(t, 1)
@@ -60,6 +62,7 @@ func TestWhatIsReplacedNeverFillsAVolume(t *testing.T) {
 // Peers keep downloading snapshots slowly, which delays their deletion. Snapshots are created slowly
 // too: 5 MB are appended meanwhile. Free space still stays above the reserve.
 func TestSlowReadersDoNotFillAVolume(t *testing.T) {
+	need.Long(t)
 	for _, keys := range []int{10, 30, 60} {
 		d := newDriver(t, 1)
 		d.defaults(64 << 20)
@@ -187,6 +190,7 @@ func (d *driver) put(codec record.Codec, key string, value []byte) ProduceResult
 }
 
 func TestCompressibleDataDoesNotFillAVolume(t *testing.T) {
+	need.Long(t)
 	const volume = 16 << 20
 	d := newDriver(t, 1)
 	d.defaults(volume)

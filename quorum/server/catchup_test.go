@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -305,6 +306,7 @@ func TestQuorumGrowsFromOneVoterUnderWrites(t *testing.T) {
 }
 
 func TestCatchingUpAcrossZonesFillsTheLink(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const observers, between = 10, 2 * time.Millisecond
 		r := newRush(t, 3)
@@ -325,6 +327,7 @@ func TestCatchingUpAcrossZonesFillsTheLink(t *testing.T) {
 }
 
 func TestDistantTablesLeaveNoBandwidthUnused(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const near, far = 5, 5
 		r := newRush(t, 3)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -163,6 +164,7 @@ func TestWritePauseAfterTheLeaderGoesSilent(t *testing.T) {
 }
 
 func TestALeaderOnALivingMachineStaysTheLeader(t *testing.T) {
+	need.Long(t)
 	const ms = time.Millisecond
 	setQueue := func(c *machines, leader *testMember, d time.Duration) {
 		c.queue.Store(int64(d))

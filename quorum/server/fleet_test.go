@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
@@ -25,6 +26,7 @@ const fleetSize = 60
 var throttled = memnet.CPU{Handshake: 60 * time.Millisecond, Message: time.Millisecond}
 
 func TestAFleetCostsNoElection(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	restartLeader := func(f *fleet) { f.restart(f.Leader()) }
 	killLeader := func(f *fleet) {

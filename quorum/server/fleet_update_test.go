@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
@@ -87,6 +88,7 @@ func (u fleetUpdate) reconnectTime() time.Duration {
 }
 
 func TestFleetStaysCurrentThroughAnUpdate(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	updates := map[string]fleetUpdate{"only observers": sizedUpdate(50, 1000, 3, 4)}
 	if *flagUpdates > 0 {

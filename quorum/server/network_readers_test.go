@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
@@ -134,6 +135,7 @@ func allGot(tables []*client.Table, key string) bool {
 }
 
 func TestObserversDoNotSlowALargeWrite(t *testing.T) {
+	need.Long(t)
 	for _, observers := range []int{10, 30} {
 		t.Run(fmt.Sprint(observers), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -211,6 +213,7 @@ func TestObserversThatJoinAtOnceShareTheLink(t *testing.T) {
 }
 
 func TestWaitingObserversKeepTheirReaders(t *testing.T) {
+	need.Long(t)
 	for name, handoff := range map[string]bool{"one leader": false, "after a handoff": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 )
 
@@ -105,6 +106,7 @@ func TestShortFetchTimeoutToleratesAStallOfAnIdleLeader(t *testing.T) {
 
 // The manual's rule: the leader must send a batch to all followers within what an idle Fetch leaves of the fetch timeout.
 func TestBandwidthThatAQuorumNeeds(t *testing.T) {
+	need.Long(t)
 	const size = 800 << 10 // a tenth of the largest batch, and so are the rates
 	for _, test := range []struct {
 		voters    int

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -81,6 +82,7 @@ func (s *slowScans) loadAll(n int, prefix func(i int) string, beside func()) {
 }
 
 func TestScansArePacedAndDelayNoReaderAtTheEnd(t *testing.T) {
+	need.Long(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	synctest.Test(t, func(t *testing.T) {
 		s := newSlowScans(t)

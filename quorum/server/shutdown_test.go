@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
@@ -325,6 +326,7 @@ func TestAKillDuringTheWaitLosesNothing(t *testing.T) {
 // The backup is an observer that outlives the members. Here it is also cut off for a second, so it
 // misses the last writes, and the voters that lead only to stop.
 func TestTheBackupGetsEveryRecordWhenAllMembersStopUnderTables(t *testing.T) {
+	need.Long(t)
 	for _, voters := range []int{1, 3, 5} {
 		for _, leaderAfter := range []time.Duration{-20 * time.Millisecond, 0, 2 * time.Second} {
 			t.Run(fmt.Sprint(voters, "/", leaderAfter), func(t *testing.T) {

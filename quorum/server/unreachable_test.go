@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -145,6 +146,7 @@ func (h *hungHost) close() {
 
 // PR-24: a voter that accepts connections and reads nothing does not slow down the others.
 func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		memory := memnet.For(t).(*memnet.Network)
 		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0") // its connections stay in its backlog

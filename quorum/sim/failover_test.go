@@ -5,11 +5,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 // TestFailoversTakeTheirExpectedTime measures the time from a leader's failure to the election of the next one, in quorums
 // that are idle or busy, with one voter per quorum sometimes lagging. Handoffs have their own tests.
 func TestFailoversTakeTheirExpectedTime(t *testing.T) {
+	need.Long(t)
 	const margin = 150 * time.Millisecond
 	fetchTimeout := quiet(0, 3).fetchTimeout
 	quorums := 12

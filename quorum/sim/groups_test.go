@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
@@ -13,6 +14,7 @@ import (
 // one owner of the partition, no consumer resumes before an acknowledged commit, and member ids are
 // unique.
 func TestGroupsUnderFaults(t *testing.T) {
+	need.Long(t)
 	seeds := 16
 	if *flagLong {
 		seeds = 40

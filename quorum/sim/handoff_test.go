@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
@@ -90,6 +91,7 @@ var flagHandoffs = flag.Int("handoffs", 50, "how many quorums of each size hand 
 // Kafka takes 6 ms with 3 voters. With more it takes 69 to 258 ms, and a voter other than the named
 // one wins.
 func TestHandoffStatistics(t *testing.T) {
+	need.Long(t)
 	for _, voters := range []int{3, 5, 7} {
 		t.Run(fmt.Sprintf("%d voters", voters), func(t *testing.T) {
 			n := *flagHandoffs

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
@@ -50,6 +51,7 @@ func TestVotersFindEachOtherBehindWrongNames(t *testing.T) {
 // All voters advertise addresses that drop packets, but the bootstrap servers work. Members keep using
 // a working address once they have found it, so appends are as fast as usual.
 func TestWorkingAddressIsKept(t *testing.T) {
+	need.Long(t)
 	for name, r := range map[string]release{"members identify themselves": ours, "or do not": kip1166} {
 		t.Run(name, func(t *testing.T) { testTheWayThatWorksIsKept(t, r) })
 	}

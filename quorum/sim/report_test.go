@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
@@ -160,6 +161,7 @@ func (w *world) member(id raft.NodeID) *member {
 // wake-up must not look like a silent leader, so messages that arrived meanwhile are handled before
 // the timers (rule 8 of package raft).
 func TestStarvedProcessesKeepTheirLeader(t *testing.T) {
+	need.Long(t)
 	starve := func(w *world, who []*member, pause, period, long time.Duration) {
 		for until := w.now + long; w.now < until; {
 			for _, m := range who {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
@@ -447,6 +448,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 // ST-14 (etcd 7617, 7312): one disk is slow, or all are. Followers send keep-alives while they flush,
 // and a leader hands off if only its own disk is slow.
 func TestSlowFsync(t *testing.T) {
+	need.Long(t)
 	minutes := 1
 	if *flagLong {
 		minutes = 5

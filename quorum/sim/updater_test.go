@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 func withUpdaters(p *plan) { p.updaters, p.clients = true, max(p.clients, 3) }
@@ -11,6 +13,7 @@ func withUpdaters(p *plan) { p.updaters, p.clients = true, max(p.clients, 3) }
 // TestUpdatesUnderFaults runs random plans in which clients also increment and transfer balances with
 // conditional writes.
 func TestUpdatesUnderFaults(t *testing.T) {
+	need.Long(t)
 	first, seeds := firstSeed(), cmp.Or(*flagSeeds, 16)
 	if *flagLong {
 		seeds = 500

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -73,6 +74,7 @@ func restart(t *testing.T, disk *vfs.Mem, what string) *storage.Dir {
 }
 
 func TestAFlipInCoveredBytesCostsNoRecord(t *testing.T) {
+	need.Long(t)
 	for _, tail := range []int{0, 2} {
 		fsys := coveredDirectory(t, []byte("v"), tail)
 		want := topicOf(t, open(t, clone(fsys), opts))

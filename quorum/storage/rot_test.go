@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -136,6 +137,7 @@ func observable(d *storage.Dir) (string, error) {
 }
 
 func TestEveryFlippedByteIsDetectedOrHarmlessAtStartup(t *testing.T) {
+	need.Long(t)
 	for _, lastOpens := range []bool{false, true} {
 		fsys := smallDirectory(t, lastOpens)
 		want := ok(observable(open(t, clone(fsys), opts)))
@@ -169,6 +171,7 @@ func TestEveryFlippedByteIsDetectedOrHarmlessAtStartup(t *testing.T) {
 }
 
 func TestEveryFlippedByteIsDetectedOrHarmlessWhileRunning(t *testing.T) {
+	need.Long(t)
 	fsys := smallDirectory(t, true)
 	snapshot := func(d *storage.Dir, disk vfs.FS) (string, error) {
 		info, err := ok(d.BeginCompaction(storage.CompactOptions{UpTo: d.Log.End()})).Run()

@@ -9,6 +9,7 @@ import (
 	"runtime/metrics"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -48,6 +49,7 @@ func allocated() uint64 {
 // The total allocations for creating or downloading a checkpoint do not grow with its size. So memory
 // use cannot either, whatever the garbage collector does.
 func TestSnapshotsAreStreamed(t *testing.T) {
+	need.Long(t)
 	const limit = 24 << 20
 	size := int64(192 << 20)
 	if testing.Short() {

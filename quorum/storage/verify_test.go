@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -137,6 +138,7 @@ var imprecise = []struct {
 // TestAFlippedByteIsFound flips bytes in every file of our and Kafka's directories. Verify must report
 // damage at the exact batch or small file, except for the files in imprecise.
 func TestAFlippedByteIsFound(t *testing.T) {
+	need.Long(t)
 	dirs := map[string]*vfs.Mem{"ours": ours(t), "ours, never run": formatted(t), "ours, compacted": compacted(t)}
 	for _, dir := range kafkasDirs {
 		dirs["kafka: "+dir] = kafka(t, dir)

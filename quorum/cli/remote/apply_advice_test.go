@@ -7,12 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
 // The old keys have less than 8 MiB, but their tombstones have more.
 func TestApplyAdvisesPruneOnlyIfThatShrinksThePrefix(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		q := memquorum.Start(t, memquorum.Options{Voters: 1})
 		var keys strings.Builder

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/filesync"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
@@ -30,6 +31,7 @@ const producersPerRound = 20
 
 // Voters, an observer, the backup and a sidecar run without a restart. The test is not parallel, because it measures the whole process.
 func TestNoProcessGrowsWithItsAge(t *testing.T) {
+	need.Long(t)
 	const young, old = 20, 200 // rounds
 	const slack = 192 << 10    // for each package: the error of sampling, and the indexes of retained files
 	allowed := map[string]int{
