@@ -36,6 +36,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.9.0", commit: "deffcaee"},
 	{version: "0.10.0", commit: "f1781825"},
 	{version: "0.11.0", commit: "c0776bf6"},
+	{version: "0.12.0", commit: "18336754"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.
