@@ -239,8 +239,8 @@ func TestTheDataLimitLeavesSpaceForTheNextSnapshot(t *testing.T) {
 		d := newDriver(t, 1)
 		d.defaults(volume)
 		limit, dir := d.r.DataLimit(), d.r.Dir()
-		if need := 2*(limit+batch) + dir.SegmentSize() + dir.BallastSize() + leftFree; need > volume {
-			t.Errorf("a volume of %d bytes has a limit of %d, at which it needs %d", volume, limit, need)
+		if required := 2*(limit+batch) + dir.SegmentSize() + dir.BallastSize() + leftFree; required > volume {
+			t.Errorf("a volume of %d bytes has a limit of %d, at which it needs %d", volume, limit, required)
 		}
 		if volume >= 1<<30 && limit != (volume-dir.BallastSize())/16*7 {
 			t.Errorf("a volume of %d bytes has a limit of %d, expected the documented 7/16", volume, limit)
