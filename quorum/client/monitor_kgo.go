@@ -9,11 +9,13 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -21,7 +23,10 @@ import (
 // requests and responses in the bytes, and reports them as conn does its own. A Log uses franz-go only to append.
 type kgoConn struct {
 	*monitoredConn
-	isAlias bool // the responder does not advertise the address that franz-go has dialed
+	tellsID bool // the responder has told its node ID
+	// misrouted is set if the responder does not advertise the address that franz-go has dialed, or
+	// if it has told no node ID and does not lead.
+	misrouted atomic.Bool
 
 	inFlightMu sync.Mutex // one goroutine writes, another reads
 	inFlight   map[int32]wire.Header
@@ -53,7 +58,8 @@ func (q *requester) dialForKgo(ctx context.Context, _, address string) (net.Conn
 	_ = k.SetDeadline(time.Time{}) // if the connection is closed, the first request fails
 
 	c := newKgoConn(k.monitored)
-	c.isAlias = k.member != address
+	c.tellsID = k.first.tellsID
+	c.misrouted.Store(k.member != address)
 	return c, nil
 }
 
@@ -75,7 +81,7 @@ func newKgoConn(c *monitoredConn) *kgoConn {
 // Write expects exactly one request in each call, as franz-go writes them.
 func (c *kgoConn) Write(request []byte) (int, error) {
 	if h, _, err := wire.ReadHeader(request[min(4, len(request)):]); err == nil {
-		if h.Key == wire.Produce && c.isAlias {
+		if h.Key == wire.Produce && c.misrouted.Load() {
 			// franz-go takes this connection for the leader's, and would keep it after a rejection.
 			return 0, fmt.Errorf("%w: %w", withAddress(c.dialed, errWrongMember), net.ErrClosed)
 		}
@@ -150,5 +156,17 @@ func (c *kgoConn) decode(h wire.Header, body []byte) {
 	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
 		_ = c.session.learn(c.dialed, metadata) // the handshake has checked the cluster ID
 	}
+	if !c.tellsID && isFromNonLeader(resp) {
+		c.misrouted.Store(true)
+	}
 	c.recordResult(resp)
+}
+
+// isFromNonLeader reports whether a member has rejected an append because it does not lead.
+func isFromNonLeader(resp kmsg.Response) bool {
+	r, ok := resp.(*kmsg.ProduceResponse)
+	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+		return false
+	}
+	return raft.ErrorCode(r.Topics[0].Partitions[0].ErrorCode) == raft.NotLeaderOrFollower
 }

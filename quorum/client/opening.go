@@ -270,7 +270,7 @@ func (s *session) introduce(ctx context.Context, k *conn) error {
 		return err
 	}
 
-	k.first, k.member = t, t.responderAt(k.dialed)
+	k.first, k.member = t, s.identify(t, k.dialed)
 	k.monitored.stall.address = cmp.Or(k.member, k.dialed)
 	k.cluster, k.topic, k.epoch = t.cluster, t.topic, -1
 	if t.leader != "" && t.leader == k.member {

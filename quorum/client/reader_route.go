@@ -117,6 +117,9 @@ func (r *reader) fetchAtLeader(ctx context.Context) (p fetchResponse, err error)
 	if hasCode(err, raft.NotLeaderOrFollower) {
 		r.rejections++
 		if r.rejections > 1 {
+			if r.conn != nil {
+				r.conn.giveUpIfMisrouted(err)
+			}
 			r.leaderUntil.Store(nil)
 			r.stayUntil = time.Time{}
 		}

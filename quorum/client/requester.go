@@ -89,6 +89,7 @@ func (q *requester) onLeader(ctx context.Context, f func(*conn, topology) error)
 		k, err := q.acquire(ctx, t.leader, forLeader)
 		if err == nil {
 			err = k.during(ctx, func() error { return f(k, t) })
+			k.giveUpIfMisrouted(err)
 			q.session.release(k)
 		}
 		if err != nil && !permanent(err) {

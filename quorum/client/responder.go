@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // An address says little about who responds. A bootstrap address may be a Service or an alias, and
@@ -19,6 +21,24 @@ func (t topology) responderAt(dialed string) string {
 		return dialed
 	}
 	return t.responder
+}
+
+// identify is responderAt, but also recognizes a known member that does not list itself, such as an
+// observer that has restarted without a leader.
+func (s *session) identify(t topology, dialed string) string {
+	_, listsItself := t.members[t.responderID]
+	if t.tellsID && !listsItself && s.topology().members[t.responderID] == dialed {
+		return dialed
+	}
+	return t.responderAt(dialed)
+}
+
+// giveUpIfMisrouted keeps a connection for the leader from being used again if its responder does not
+// lead, and has told no node ID. Only a new connection can show whether the address was outdated.
+func (k *conn) giveUpIfMisrouted(err error) {
+	if !k.first.tellsID && hasCode(err, raft.NotLeaderOrFollower) {
+		k.broken = true
+	}
 }
 
 var errWrongMember = errors.New("does not lead to the member that advertises it")
@@ -41,6 +61,9 @@ type wrongServerError struct{ cause error }
 
 func (e *wrongServerError) Error() string { return e.cause.Error() }
 func (e *wrongServerError) Unwrap() error { return e.cause }
+
+// AtOneAddress lets the commands tell this error from the same failure at all addresses.
+func (*wrongServerError) AtOneAddress() {}
 
 // blameAddress keeps the failure of a new connection from being permanent.
 func blameAddress(err error) error {

@@ -118,6 +118,44 @@ func TestWritesWaitWhileAllMembersHaveSwappedTheirAddresses(t *testing.T) {
 	}
 }
 
+func TestWritersLeaveAWrongMemberThatTellsNoNodeID(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		s, leader := newService(q, q.Members...), q.Leader()
+		s.old.Store(true)
+		w := openWriters(t, &client.Client{Dial: s.dial, Bootstrap: q.Addresses(config.Client)})
+
+		misdirect(q, leader, followersOf(q)[0])
+		time.AfterFunc(2*time.Second, func() { q.Net.Redirect(leader.Address(config.Client), netip.AddrPort{}) })
+		w.want(t, 10*time.Second, "")
+	})
+}
+
+func TestAKnownObserverIsAskedForItsCopyAfterARestartWithoutALeader(t *testing.T) {
+	snapshots := []string{"metadata.log.max.snapshot.interval.ms=3000"}
+	options := memquorum.Options{Voters: 1, Observers: 1, Properties: snapshots}
+	withQuorum(t, options, func(t *testing.T, q *memquorum.Quorum) {
+		voter, observer := q.Members[0], q.Members[1]
+		bootstrap := []string{voter.Address(config.Client), observer.Address(config.Client)}
+		c := &client.Client{Dial: q.Net.Dial, Bootstrap: bootstrap}
+		time.Sleep(5 * time.Second) // until the voter lists the observer
+		openWriters(t, c)           // its Table keeps the session, which knows both members
+		time.Sleep(20 * time.Second)
+
+		voter.Kill()
+		observer.Stop()
+		observer.Start()
+		time.Sleep(10 * time.Second)
+
+		// That session gets the observer's own response, as a new one does.
+		o := client.TableOptions{AllowStale: true, KeepTrying: true}
+		for _, asking := range []*client.Client{new(*c), c} {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			wantError(t, second(asking.OpenTable(ctx, nil, o)), "has not caught up yet")
+			cancel()
+		}
+	})
+}
+
 func TestWrongSettingsFailAtOnce(t *testing.T) {
 	for want, spoil := range map[string]func(*client.Security){
 		"SASL_AUTHENTICATION_FAILED": func(s *client.Security) { s.Password = "wrong" },

@@ -25,6 +25,7 @@ import (
 //	pool.go      idle connections, and the callers that wait for one
 //	opening.go   new connections, and their budget
 //	responder.go which member a connection has reached, and what its failure means
+//	refusal.go   the refusal that an address which is down would hide
 //	lookup.go    the search for the leader
 //	failover.go  requests that get no response
 //	relay.go     the member that asks the leader for the end of the log
@@ -75,9 +76,10 @@ type topology struct {
 	racks   map[string]string // by address
 	voters  []string
 
-	relays    bool   // the member that has responded relays requests for the end of the log
-	tellsID   bool   // it has told its node ID
-	responder string // the address of that node; empty: not known
+	relays      bool   // the member that has responded relays requests for the end of the log
+	tellsID     bool   // it has told its node ID
+	responderID int32  // valid if tellsID is set
+	responder   string // the address of that node; empty: not known
 }
 
 func topologyOf(resp *kmsg.MetadataResponse) topology {
@@ -95,7 +97,8 @@ func topologyOf(resp *kmsg.MetadataResponse) topology {
 	_, t.relays = wire.RelayOf(resp)
 	responder, tellsID := wire.ResponderOf(resp)
 	if tellsID {
-		t.tellsID, t.responder = true, t.members[int32(responder)]
+		t.tellsID, t.responderID = true, int32(responder)
+		t.responder = t.members[t.responderID]
 	}
 
 	for _, topic := range resp.Topics {
@@ -201,7 +204,7 @@ func (s *session) topology() topology {
 // learn processes a member's Metadata response. It fails if the member belongs to a cluster that the session does not accept.
 func (s *session) learn(dialed string, resp *kmsg.MetadataResponse) error {
 	t := topologyOf(resp)
-	responder := t.responderAt(dialed)
+	responder := s.identify(t, dialed)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
