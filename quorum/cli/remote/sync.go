@@ -1,15 +1,12 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"runtime/debug"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +14,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
 )
 
 // sidecarGCPercent trades CPU time for memory, which every Pod with the sidecar must reserve.
@@ -116,50 +112,13 @@ func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) file
 	}
 	return filesync.Options{
 		Prefix: prefix, Dir: dir, Require: f.require, NotifyURLs: f.notifyURLs, Dial: r.env.Dial, Timeout: r.timeout,
-		Fallback: f.fallback, FindRefusal: r.findRefusal, Log: r.logger(*f.output, level),
+		Fallback: f.fallback, Log: r.logger(*f.output, level),
 		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
 			return r.client().OpenTable(ctx, r.bootstrap, keyfiles.Bounded(client.TableOptions{
 				Prefix: prefix, IdleTimeout: r.timeout, AllowStale: !f.once || r.allowsStale(), NotBefore: notBefore,
 			}))
 		},
 	}
-}
-
-// findRefusal asks each server that a load tries by itself, and returns the first refusal.
-func (r *remote) findRefusal(ctx context.Context) error {
-	servers := clientconfig.WithPeersService(r.bootstrap)
-	if len(servers) == 1 {
-		return nil // the load has failed with this server's own error
-	}
-
-	refusals := make([]error, len(servers))
-	var requests sync.WaitGroup
-	for i, address := range servers {
-		requests.Go(func() {
-			if err := r.pingOnly(ctx, address); filesync.IsRefusal(err) {
-				refusals[i] = err
-			}
-		})
-	}
-	requests.Wait()
-	return cmp.Or(refusals...)
-}
-
-// pingOnly logs in at one address, and keeps the client from dialing any other.
-func (r *remote) pingOnly(ctx context.Context, address string) error {
-	c := r.client()
-	if dial := c.Dial; dial != nil {
-		c.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) { return dial(ctx, network, address) }
-	}
-	log, err := c.OpenLog([]string{address}, 0)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	return log.Ping(ctx)
 }
 
 func (r *remote) syncOnce(ctx context.Context, o filesync.Options, form program.Output) error {

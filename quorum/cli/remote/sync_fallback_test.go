@@ -14,6 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -172,6 +173,76 @@ func TestARefusalIsNoOutage(t *testing.T) {
 				s.logged("this is no outage", 1)
 			}
 		}
+	})
+}
+
+// unreachable returns an address that fails at once, and one that drops packets.
+func unreachable(t *testing.T, q *memquorum.Quorum) []string {
+	t.Helper()
+	silent := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "silent", Net: q.Net}).Members[0]
+	q.Net.Cut(memnet.Loopback, silent.IP, false)
+	return []string{"down:9092", silent.Address(config.Client)}
+}
+
+func TestAnUnreachableAddressHidesNoSlowRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+		q.Net.SetDelay(memnet.Loopback, q.Members[0].IP, 400*time.Millisecond) // a login takes over 3 s
+		settings := "--command-config=" + clientProperties(t, q, memquorum.Password)
+
+		for _, address := range unreachable(t, q) {
+			for says, flag := range map[string]string{
+				"SASL_AUTHENTICATION_FAILED": "--command-config=" + clientProperties(t, q, "wrong"),
+				"the quorum's topic is":      "--topic=wrong",
+			} {
+				servers := "--bootstrap=" + address + "," + q.Addresses(config.Client)[0]
+				s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"), settings, flag, servers)
+				time.Sleep(25 * time.Second)
+				s.serves("/readyz", 503, "not been written")
+				if log := s.stop(); !strings.Contains(log, says) {
+					t.Errorf("%s: want %q in the log:\n%s", servers, says, log)
+				}
+			}
+		}
+	})
+}
+
+func TestASidecarOnTheFallbackLogsARefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+		settings := clientProperties(t, q, "wrong")
+		q.Members[0].Kill()
+		s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"),
+			"--command-config="+settings, "--bootstrap=down:9092,"+q.Addresses(config.Client)[0])
+		s.awaits("a=git")
+
+		q.Members[0].Start()
+		time.Sleep(5 * time.Second)
+		s.logged("SASL_AUTHENTICATION_FAILED", 1)
+	})
+}
+
+func TestACertificateForAnotherHostIsARefusalOnlyAtAllAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true})
+		other := memquorum.Start(t, memquorum.Options{Voters: 1, TLS: true, Name: "other", Net: q.Net})
+		settings := "--command-config=" + clientProperties(t, q, memquorum.Password)
+		m := q.Members[0]
+		m.Kill()
+		q.Net.SetName(m.Host, other.Members[0].IP)
+
+		for _, address := range unreachable(t, q) {
+			servers := "--bootstrap=" + address + "," + m.Address(config.Client)
+			s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"), settings, servers)
+			time.Sleep(15 * time.Second)
+			s.serves("/readyz", 200, "using the fallback")
+			s.logged("this is no outage", 0)
+		}
+
+		s := startSidecar(t, q, t.TempDir(), fallback(t, "a=git"), settings)
+		time.Sleep(15 * time.Second)
+		s.serves("/readyz", 503, "not been written")
+		s.logged("this is no outage", 1)
 	})
 }
 

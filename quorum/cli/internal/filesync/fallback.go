@@ -43,7 +43,7 @@ func (s *syncer) fallBackIfDue(ctx context.Context, began time.Time, loadErr err
 		if time.Since(s.outageBegan) < s.Timeout {
 			return
 		}
-		refusal = s.FindRefusal(ctx)
+		refusal = nil
 	}
 
 	s.outageBegan = time.Time{}

@@ -45,7 +45,6 @@ func TestOnlyAnUninterruptedOutageStartsTheFallback(t *testing.T) {
 			loads := 0
 			Run(ctx, Options{
 				Dir: dir, Fallback: fallback, Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
-				FindRefusal: func(context.Context) error { return nil },
 				Open: func(context.Context, client.Position) (*client.Table, error) {
 					loads++
 					if loads%5 == 0 {

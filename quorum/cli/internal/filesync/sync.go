@@ -36,9 +36,6 @@ type Options struct {
 	Require []string
 	// Fallback is the directory whose files Run writes if it starts during an outage. It may be empty.
 	Fallback string
-	// FindRefusal returns the error of any one member that refuses this client, or nil. The error of
-	// Open may only name another member that is down. Fallback needs it.
-	FindRefusal func(context.Context) error
 	// Open loads the keys below the prefix into a table that is keyfiles.Bounded. If it reads one member's copy, that
 	// must not be older than notBefore.
 	Open       func(ctx context.Context, notBefore client.Position) (*client.Table, error)
