@@ -3,6 +3,7 @@ package client
 import (
 	"crypto/x509"
 	"errors"
+	"net"
 	"strings"
 )
 
@@ -33,9 +34,17 @@ func (s *session) withRefusal(failure error) error {
 	for _, address := range s.bootstrap {
 		err := s.member(address).budget.err
 		_, otherName := errors.AsType[x509.HostnameError](err)
-		if isWrongServer(err) && !otherName && !errors.Is(err, errNotClientListener) {
+		refused := isWrongServer(err) && !otherName && !errors.Is(err, errNotClientListener)
+		if refused || isTLSAlert(err) {
 			return &refusedError{failure: failure, refusal: err}
 		}
 	}
 	return failure
+}
+
+// isTLSAlert reports whether the server has rejected the handshake, for example for the client's
+// certificate. Package tls exports no type for that.
+func isTLSAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
 }

@@ -31,11 +31,26 @@ func noError(t *testing.T, errs ...error) {
 // clientProperties returns a file with a password, and with the CA of a quorum.
 func clientProperties(t *testing.T, q *memquorum.Quorum, password string) string {
 	t.Helper()
+	return userFile(t, q, identity.ClientFile, identity.UserFiles{Name: memquorum.User, Password: password})
+}
+
+// adminPropertiesOfAnotherCA returns a file that trusts a quorum, with a certificate that the quorum rejects.
+func adminPropertiesOfAnotherCA(t *testing.T, q *memquorum.Quorum) string {
+	t.Helper()
+	other, err := identity.NewAuthority("other", time.Now())
+	noError(t, err)
+	own, err := other.Sign(identity.Name{Cluster: "other", Kind: identity.User, User: memquorum.User}, nil, time.Now())
+	noError(t, err)
+	return userFile(t, q, identity.AdminFile, identity.UserFiles{Name: memquorum.User, Own: own})
+}
+
+func userFile(t *testing.T, q *memquorum.Quorum, file string, files identity.UserFiles) string {
+	t.Helper()
 	m := q.Members[0]
 	ca, err := vfs.ReadFile(m.Disk, filepath.Join(filepath.Dir(m.AccessFile), identity.AuthorityFile))
-	files := identity.UserFiles{Name: memquorum.User, Password: password, Authorities: ca}
-	name := filepath.Join(t.TempDir(), identity.ClientFile)
-	noError(t, err, os.WriteFile(name, files.Render()[identity.ClientFile], 0o600))
+	files.Authorities = ca
+	name := filepath.Join(t.TempDir(), file)
+	noError(t, err, os.WriteFile(name, files.Render()[file], 0o600))
 	return name
 }
 
@@ -163,6 +178,7 @@ func TestARefusalIsNoOutage(t *testing.T) {
 			"a wrong password": clientProperties(t, q, "wrong"),
 			"another CA":       clientProperties(t, down, memquorum.Password),
 			"no TLS":           "",
+			"another key":      adminPropertiesOfAnotherCA(t, q),
 		} {
 			for _, servers := range []string{running, down.Addresses(config.Client)[0] + "," + running} {
 				t.Logf("%s at %s", name, servers)
