@@ -54,10 +54,14 @@ func TestAFleetCostsNoElection(t *testing.T) {
 		{name: "CA of the clients' certificates is rotated", event: (*fleet).rotateCA, want: fleetCost{dialsEach: 10, pause: 20 * time.Second}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if testing.Short() && !c.passwords {
+				t.Skip("the race detector makes so many handshakes very slow, so it gets one rotation of the CA")
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, c.observers, c.passwords)
 				f.check("all start at once", (*fleet).openTables, fleetCost{dialsEach: 10, pause: some})
+				time.Sleep(time.Minute)      // after a slow login, a table defers its other connections
 				time.Sleep(15 * time.Second) // until the last tables have been placed, and have their standbys
 				f.check(c.name, c.event, c.want)
 			})
