@@ -31,6 +31,10 @@ const (
 // restartTime is how long a standby waits for its member before it goes to another one.
 const restartTime = time.Minute
 
+// reconnectTime is how long an open standby stays at a member that is not listed. A member is missing
+// for a moment whenever it reconnects to the leader, as after the renewal of its certificate.
+const reconnectTime = 10 * time.Second
+
 // standbyFailures describes the failed attempts at a member since it last admitted a standby, or was down.
 type standbyFailures struct {
 	since      time.Time     // of the first
@@ -60,6 +64,8 @@ type standby struct {
 	changed     time.Time // when the standby was last lost or used
 	due         time.Time // of the next review; zero before the first load
 	pausedUntil time.Time
+	// unlistedSince is when a review first missed the member of the open standby, or zero.
+	unlistedSince time.Time
 }
 
 // standbySetup is a standby connection on its way.
@@ -191,6 +197,10 @@ func (s *session) reviewStandby(k *conn, extra time.Duration) error {
 	}
 	b := &s.standby
 	b.unreachable = b.unreachable && s.known.lists(b.address)
+	if s.awaitStandbyMember() {
+		return nil
+	}
+
 	address := s.placeForStandby()
 	m := s.member(address)
 	if address == "" || b.setup != nil || (address == b.address && b.idle != nil) || len(m.openings) > 0 {
@@ -198,6 +208,25 @@ func (s *session) reviewStandby(k *conn, extra time.Duration) error {
 	}
 	s.startStandby(m, m.takeIdle())
 	return nil
+}
+
+// awaitStandbyMember reports whether the member of the open standby may only be reconnecting, and
+// then schedules another review soon. The caller holds mu.
+func (s *session) awaitStandbyMember() bool {
+	b := &s.standby
+	if b.idle == nil || s.known.lists(b.address) {
+		b.unlistedSince = time.Time{}
+		return false
+	}
+
+	if b.unlistedSince.IsZero() {
+		b.unlistedSince = time.Now()
+	}
+	if time.Since(b.unlistedSince) >= reconnectTime {
+		return false
+	}
+	b.due = time.Now().Add(jitter(reviewSoonest))
+	return true
 }
 
 // takeReview reports whether a review is due, and schedules the next.
