@@ -15,6 +15,9 @@ func TestRestartedMemberGetsNoConsumersForAMinute(t *testing.T) {
 		q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: 2})
 		leader, observer, a := q.Leader(), q.Members[4], newAudience(t, q)
 		a.write()
+		// A consumer whose metadata lacks the other observer would stay through the stop, and then
+		// reconnect without any redirect.
+		time.Sleep(10 * time.Second)
 		a.addReaders(4)
 		a.expect(15*time.Second, spread{1000: 2, 1001: 2}) // new members take consumers at once
 
