@@ -17,6 +17,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/onsi/gomega"
 	"github.com/spf13/cobra"
 
 	corev1 "k8s.io/api/core/v1"
@@ -158,13 +159,22 @@ func TestPlugin(t *testing.T) {
 		return out.String(), err
 	}
 
+	// A new quorum is ready before each voter has updated its entry in the voter set, which status
+	// and explain show for a moment.
+	awaitOutput := func(t *testing.T, args, want string) {
+		t.Helper()
+		gomega.NewWithT(t).Eventually(func() (string, error) {
+			return quorum(strings.Fields(args)...)
+		}, time.Minute, 200*time.Millisecond).Should(gomega.ContainSubstring(want), args)
+	}
+	awaitOutput(t, "explain orders", "orders: UpToDate")
+	awaitOutput(t, "explain orders -o json", `"reason": "UpToDate"`)
+	awaitOutput(t, "status", "default/orders is ready")
+
 	for _, test := range []struct {
 		args, want string
 	}{
-		{"status", "default/orders is ready"},
 		{"status orders", "Leader"},
-		{"explain orders", "orders: UpToDate"},
-		{"explain orders -o json", `"reason": "UpToDate"`},
 		{"append orders greeting hello", "appended at offset"},
 		{"put orders n seven --if-absent", "appended at offset"},
 		{"get orders n", "seven"},
@@ -201,8 +211,8 @@ func TestPlugin(t *testing.T) {
 			t.Fatal(err)
 		}
 		running.AwaitReady(t, safe)
+		awaitOutput(t, "explain safe", "safe: UpToDate")
 		for _, test := range [][2]string{
-			{"explain safe", "safe: UpToDate"},
 			{"append safe a b", "appended"},
 			{"read safe", "a\tb"},
 			{"describe status safe", "LeaderId:"},
