@@ -388,6 +388,7 @@ func (s *session) setUpStandby(ctx context.Context, m *member, o *opening, k *co
 		s.member(b.address).standbyFailures.since = time.Time{} // the attempts there have ended
 		m.standbyFailures = standbyFailures{}
 		b.address, b.idle = m.address, s.put(k)
+		b.unlistedSince = time.Time{}
 		if b.idle == nil {
 			b.noteChange() // a caller was waiting for a connection
 			return
