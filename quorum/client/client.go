@@ -182,7 +182,7 @@ func withAddress(address string, err error) error {
 	if strings.Contains(err.Error(), "tls: certificate required") {
 		return fmt.Errorf("%s: it requires the certificate of a user with the role admin, as in admin.properties", address)
 	}
-	if op, ok := errors.AsType[*net.OpError](err); ok && !isTLSAlert(err) {
+	if op, ok := errors.AsType[*net.OpError](err); ok && !isCertificateAlert(err) {
 		return fmt.Errorf("%s: %w", address, op.Err)
 	}
 	return fmt.Errorf("%s: %w", address, describeEOF(err))

@@ -35,16 +35,16 @@ func (s *session) withRefusal(failure error) error {
 		err := s.member(address).budget.err
 		_, otherName := errors.AsType[x509.HostnameError](err)
 		refused := isWrongServer(err) && !otherName && !errors.Is(err, errNotClientListener)
-		if refused || isTLSAlert(err) {
+		if refused || isCertificateAlert(err) {
 			return &refusedError{failure: failure, refusal: err}
 		}
 	}
 	return failure
 }
 
-// isTLSAlert reports whether the server has rejected the handshake, for example for the client's
-// certificate. Package tls exports no type for that.
-func isTLSAlert(err error) bool {
+// isCertificateAlert reports whether the server has rejected the client's certificate. Package tls
+// exports no type for that. Other alerts can come from a proxy that has no backend.
+func isCertificateAlert(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "remote error"
+	return ok && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")
 }

@@ -2,6 +2,7 @@ package filesync
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"os"
@@ -23,6 +24,7 @@ func TestOnlyAnUninterruptedOutageStartsTheFallback(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	const badCertificate, internalError, unrecognizedName tls.AlertError = 42, 80, 112
 	for loadErr, want := range map[error]bool{
 		client.ErrNoLeader:                           true,
 		&client.Error{Code: raft.OffsetNotAvailable}: true,
@@ -31,7 +33,10 @@ func TestOnlyAnUninterruptedOutageStartsTheFallback(t *testing.T) {
 		client.ErrReloading:   false,
 		&client.Error{Code: client.CodeTopicAuthorizationFailed}: false,
 		&client.Error{Code: raft.UnknownTopicOrPartition}:        false,
-		&net.OpError{Op: "remote error", Err: os.ErrInvalid}:     false,
+		&net.OpError{Op: "remote error", Err: badCertificate}:    false,
+
+		&net.OpError{Op: "remote error", Err: internalError}:    true,
+		&net.OpError{Op: "remote error", Err: unrecognizedName}: true,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			dir, err := keyfiles.Open(t.TempDir())

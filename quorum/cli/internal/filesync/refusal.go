@@ -21,8 +21,9 @@ func IsRefusal(err error) bool {
 		return true
 	}
 
+	// Of the TLS alerts, only those for the client's certificate cannot come from a proxy without a backend.
 	failed, ok := errors.AsType[*net.OpError](err)
-	alerted := ok && failed.Op == "remote error" // a TLS alert, such as for the client's certificate
+	alerted := ok && failed.Op == "remote error" && strings.Contains(failed.Err.Error(), "certificate")
 	wantsTLS := err != nil && strings.Contains(err.Error(), "the listener requires TLS")
 	return isUntrusted(err) || alerted || wantsTLS
 }
