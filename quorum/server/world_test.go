@@ -40,7 +40,7 @@ var (
 // client cannot tell them apart at all.
 //
 // The test runs in virtual time. Goroutine scheduling is not controlled, so a seed fixes the faults
-// but not their outcome.
+// but not their outcome. Where voters change, later faults also depend on when each change ends.
 func TestWorlds(t *testing.T) {
 	for _, kind := range []worldKind{
 		{name: "neighbors", fixedSeeds: 4, shortSeeds: 1, create: newWorld, run: (*world).run},
