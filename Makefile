@@ -194,9 +194,10 @@ IF_TESTED = {{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}
 UNIT_PACKAGES = $$({ printf '%s\n' $(SLOW_PACKAGES) && go list -e -tags=$(TEST_TAGS) -f '$(IF_TESTED)' ./...; } | \
 	sed "s|^$$(go list -m)|.|" | grep -vx ./controllers/envtest $(OF_PART))
 
+# test-core runs TestDelivery, with more seeds.
 .PHONY: test-unit
 test-unit: ## Run the Go tests without the operator's suite and the real-time tests; with -short, unless LONG=1
-	@$(WITH_ENVTEST) GOGC=400 $(GOTESTSUM) $(TEST_FLAGS) -tags=$(TEST_TAGS) -timeout=30m $(if $(LONG),,-short) $(UNIT_PACKAGES)
+	@$(WITH_ENVTEST) GOGC=400 $(GOTESTSUM) $(TEST_FLAGS) -tags=$(TEST_TAGS) -timeout=30m $(if $(LONG),-skip='^TestDelivery$$',-short) $(UNIT_PACKAGES)
 
 .PHONY: test-long
 test-long: ## Run what make test leaves out: the slow tests, further seeds, the operator's long specs and the real-time tests
