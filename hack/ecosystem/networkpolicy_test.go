@@ -53,7 +53,7 @@ func TestNetworkPolicy(t *testing.T) {
 			_, err := n.try("exec", "unlabeled", "--", "/quorum", "get", "routes/routes.yaml", "--timeout=10s", "--command-config=/etc/orders/client.properties")
 			return err
 		}
-		if err := get(); err == nil || !regexp.MustCompile("connection refused|i/o timeout").MatchString(err.Error()) {
+		if err := get(); err == nil || !regexp.MustCompile("connection refused|does not answer in time").MatchString(err.Error()) {
 			t.Errorf("a Pod without the label in %s gets %v, want no connection", n.name, err)
 		}
 		n.kubectl("label", "pod", "unlabeled", "orders-client=true")
