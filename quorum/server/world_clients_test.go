@@ -32,11 +32,8 @@ type clientWorld struct {
 	// Service, because a client rightly follows another cluster at a bootstrap address.
 	neighbor    *worldMember
 	largeValues bool // some values are so large that a snapshot takes several responses
-	hasSlowLink bool // some members send at most slowLinkRate
 	apps        []*worldApp
 	history     *worldHistory
-
-	largeBytes atomic.Int64 // the size of all large values so far
 
 	repairs       []worldRepair
 	faulty        map[*worldMember]bool // the members that are down, stopping or hung
@@ -66,8 +63,6 @@ const (
 	recoverWithin = 35 * time.Second
 	// A standby waits a minute for a member that restarts, and is reviewed at least once a minute (ADR 61).
 	standbyWithin = 2*time.Minute + 10*time.Second
-
-	slowLinkRate = memnet.MiBPerSecond
 )
 
 // worldCompactions are the members' settings for snapshots. Each keeps a committed record in the log for longer than
@@ -153,13 +148,7 @@ func newClientWorld(w *world) *clientWorld {
 	for _, m := range c.members {
 		m.Properties = append(m.Properties, strings.Fields(settings)...)
 		m.Launch = c.history.recording(m)
-
-		rate := pick(w, []memnet.Rate{0, 0, slowLinkRate})
-		w.net.SetRate(m.IP, rate)
-		if rate != 0 {
-			c.hasSlowLink = true
-			w.logf("%v sends %d bytes a second", m, rate)
-		}
+		w.net.SetRate(m.IP, pick(w, []memnet.Rate{0, 0, memnet.MiBPerSecond}))
 	}
 
 	for _, role := range worldRoles {
@@ -428,8 +417,7 @@ func (c *clientWorld) checkRecovery() {
 		c.errorf("a new client cannot write after the faults: %v", err)
 		return
 	}
-	behind := func(a *worldApp) string { return a.behind(last) }
-	if !within(recoverWithin+c.timeToSendLog(), "all readers are current", behind) {
+	if !within(recoverWithin, "all readers are current", func(a *worldApp) string { return a.behind(last) }) {
 		return
 	}
 
@@ -438,13 +426,4 @@ func (c *clientWorld) checkRecovery() {
 		limit += time.Minute // the wait for a member that was scaled down starts again when a Table moves
 	}
 	within(limit, "all standbys are back", (*worldApp).missingStandby)
-}
-
-// timeToSendLog returns how long a slow link needs for the large values. A Log that opens at the
-// end of the faults reads them all, while other readers catch up on the same link.
-func (c *clientWorld) timeToSendLog() time.Duration {
-	if !c.hasSlowLink {
-		return 0
-	}
-	return time.Duration(c.largeBytes.Load()) * time.Second / time.Duration(slowLinkRate)
 }
