@@ -19,7 +19,8 @@ import (
 // prints each outcome, and "read" prints "record OFFSET" for new records. CLIENT_SETTINGS holds
 // NAME=VALUE pairs that replace the library's defaults. audit_clients_test.go describes the scenario "audit".
 // "load LAST FROM..." reads from each offset FROM up to the record at LAST, and prints
-// "FROM OFFSET KEY SIZE" for each record, with the size -1 for a tombstone.
+// "FROM OFFSET KEY SIZE" for each record, with the size -1 for a tombstone. Only librdkafka has "close COUNT":
+// that many groups each read one record, close, and print "GROUP OFFSET".
 func clients(t *testing.T) map[string]program {
 	t.Helper()
 	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}, "kafka-go": {goClients, "kafka-go"}}

@@ -14,8 +14,11 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
 
 var heardRecord = regexp.MustCompile(`(?m)^record (\d+)$`)
@@ -126,6 +129,55 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 	}
 	closed(two)
 	return append(row, closing)
+}
+
+// While it closes, librdkafka discards the records that it has fetched ahead. It would commit the offset of any control
+// record among them, and so skip them.
+func TestLibrdkafkaCommitsOnlyWhatItHasDelivered(t *testing.T) {
+	librdkafka := clients(t)["librdkafka"]
+	if librdkafka == nil {
+		need.Missing(t, "confluent-kafka is not here: make interop says why")
+	}
+	inTurn(t, asking)
+	d := startDev(t)
+	client := d.client(t)
+	for range 50 {
+		commit(t, client, "another", appendOne(t, client))
+	}
+
+	const groups = 10
+	lines := strings.Split(strings.TrimSpace(librdkafka.output(t, d.bootstrap, "__cluster_metadata", "close", fmt.Sprint(groups))), "\n")
+	if len(lines) != groups {
+		t.Fatalf("got %q, want a line for each of %d groups", lines, groups)
+	}
+	for _, line := range lines {
+		var group string
+		var delivered int64
+		if _, err := fmt.Sscan(line, &group, &delivered); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		if at := positionOf(t, client, group); at != delivered+1 {
+			t.Errorf("group %s has read up to offset %d, and committed %d", group, delivered, at)
+		}
+	}
+}
+
+// commit stores an offset for a group without members.
+func commit(t *testing.T, client *kgo.Client, group string, offset int64) {
+	t.Helper()
+	partition := kmsg.NewOffsetCommitRequestTopicPartition()
+	partition.Offset = offset
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = group
+	request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.OffsetCommitRequestTopicPartition{partition}}}
+
+	response, err := request.RequestWith(t.Context(), client)
+	if err == nil {
+		err = kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
+	}
+	if err != nil {
+		t.Fatalf("commit for group %s: %v", group, err)
+	}
 }
 
 // membersOf counts the members that are ready to read.

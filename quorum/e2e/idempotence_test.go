@@ -65,7 +65,7 @@ func TestIdempotentProducersWhileLeadersAreKilled(t *testing.T) {
 	if least() == 0 || logStart == 0 {
 		t.Errorf("a member made %d snapshots, and all logs begin at %d: want snapshots and cleaning all the time", least(), logStart)
 	}
-	t.Logf("e2e: idempotence for %v: kills=%d epochs=%d records=%d lost=0 doubled=0 out-of-order=0; snapshots seen at least=%d, of %d bytes in the end, one log starts at %d of %d; read along %d offsets, %d compacted before they were read",
+	t.Logf("e2e: idempotence for %v: kills=%d epochs=%d records=%d lost=0 doubled=0 out-of-order=0; snapshots seen at least=%d, of %d bytes in the end, one log starts at %d of %d; read along %d records, and passed %d offsets of elections and compacted records",
 		*idempotence, kills, view.Epoch, l.Count(), least(), view.Snapshot.Bytes, logStart, view.LogEndOffset, a.next-a.missed, a.missed)
 }
 
@@ -78,14 +78,14 @@ type audit struct {
 
 	mu     sync.Mutex
 	next   int64 // offset
-	missed int64 // offsets that were compacted before they were read
+	missed int64 // offsets of elections, and those that were compacted before they were read
 	seen   []int // by writer: its next number
 }
 
 func (l *writing) audit() *audit {
 	l.t.Helper()
 	a := &audit{l: l, seen: make([]int, l.Writers)}
-	a.client = dial(l.t, l.brokers, load.FromStart(topic), kgo.KeepControlRecords())
+	a.client = dial(l.t, l.brokers, load.FromStart(topic))
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
 	a.done.Go(func() {
@@ -113,9 +113,6 @@ func (a *audit) take(r *kgo.Record) {
 	}
 	a.missed += r.Offset - a.next
 	a.next = r.Offset + 1
-	if r.Attrs.IsControl() {
-		return
-	}
 	switch w, n := numbers(a.l.t, r); {
 	case n < a.seen[w]:
 		a.l.t.Errorf("writer %d: number %d at offset %d again, or after number %d", w, n, r.Offset, a.seen[w]-1)

@@ -49,12 +49,21 @@ func HasRecordFrom(raw []byte, offset int64) bool {
 // DropEmpty removes the batches that have no record from the offset on, including control batches. raw must be
 // validated, and is overwritten.
 func DropEmpty(raw []byte, offset int64) []byte {
+	return keepBatches(raw, func(b Batch) bool { return b.HasRecordFrom(offset) })
+}
+
+// DropControl removes the control batches. raw must be validated, and is overwritten.
+func DropControl(raw []byte) []byte {
+	return keepBatches(raw, func(b Batch) bool { return !b.IsControl() })
+}
+
+func keepBatches(raw []byte, keep func(Batch) bool) []byte {
 	at, kept := 0, 0
 	for h, err := range Headers(raw) {
 		if err != nil {
 			break
 		}
-		if b := (Batch{Header: h, Raw: raw[at : at+h.Size]}); b.HasRecordFrom(offset) {
+		if b := (Batch{Header: h, Raw: raw[at : at+h.Size]}); keep(b) {
 			if kept < at {
 				copy(raw[kept:], b.Raw)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // Records that are sent with sendfile arrive unchanged, both at a follower that catches up and at
@@ -38,8 +39,8 @@ func TestLargeFetches(t *testing.T) {
 	for _, m := range []*testMember{leader, follower} {
 		w, got := newWire(t, m), []byte{}
 		for offset := int64(0); offset < end; {
-			alone := w.records(fetchOf(offset, 1<<20))
-			behind := w.records(fetchOf(offset, 1<<20, "another"))
+			alone := w.records(ownFetchOf(offset, 1<<20))
+			behind := w.records(ownFetchOf(offset, 1<<20, "another"))
 			if !bytes.Equal(alone, behind) {
 				t.Fatalf("member %d at offset %d: %d bytes, and %d behind another topic", m.ID, offset, len(alone), len(behind))
 			}
@@ -196,6 +197,15 @@ func produceOf(raw []byte) []byte {
 
 // fetchOf encodes a Fetch for the other topics, followed by the quorum's.
 func fetchOf(offset int64, maxBytes int, others ...string) []byte {
+	return kmsg.NewRequestFormatter().AppendRequest(nil, fetchRequest(offset, maxBytes, others), 1)
+}
+
+// ownFetchOf is fetchOf for quorum/client, which gets every batch.
+func ownFetchOf(offset int64, maxBytes int, others ...string) []byte {
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(wire.OwnClientID)).AppendRequest(nil, fetchRequest(offset, maxBytes, others), 1)
+}
+
+func fetchRequest(offset int64, maxBytes int, others []string) *kmsg.FetchRequest {
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.Version, fetch.MaxWaitMillis, fetch.MinBytes, fetch.MaxBytes = fetchVersion, 100, 1, int32(maxBytes)
 	p := kmsg.NewFetchRequestTopicPartition()
@@ -203,7 +213,7 @@ func fetchOf(offset int64, maxBytes int, others ...string) []byte {
 	for _, name := range append(others, topic) {
 		fetch.Topics = append(fetch.Topics, kmsg.FetchRequestTopic{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{p}})
 	}
-	return kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 1)
+	return fetch
 }
 
 // snapshotFetchOf encodes a FetchSnapshot from a reader that the leader does not track.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	goflag "flag"
 	"fmt"
 	"math/rand/v2"
@@ -231,6 +232,7 @@ func (l *randomLog) read(w *wireClient, r testReader, at, end int64, stored []in
 			expect(slices.EqualFunc(batches, same, func(a, b record.Header) bool { return a.LastOffset() == b.LastOffset() }), "a batch for each stored one")
 		case recordIsLeft:
 			expect(len(offsets) > 0, "a record")
+			expect(!slices.ContainsFunc(batches, record.Header.IsControl), "no control batch")
 			expect(r.version >= 11 || !slices.ContainsFunc(batches, func(h record.Header) bool { return !h.HasRecords() }), "only batches with records")
 			all, at = append(all, offsets...), offsets[len(offsets)-1]+1 // such a client may advance only by records
 			continue
@@ -270,6 +272,32 @@ func TestLargeResponseHasARecord(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A large response leaves out the control batches too, and is no shorter for that. Behind another topic, it is a copy in memory.
+func TestLargeResponseHasNoControlBatch(t *testing.T) {
+	l := &randomLog{cluster: newSocketCluster(t, 1, 0)}
+	var written []int64
+	for i := range 80 {
+		p, _ := l.produceRaw(l.leader(), batchOf(t, 1, 10<<10), -1)
+		written = append(written, p.BaseOffset)
+		if i < 40 {
+			l.commitOffsets(1 + i%2)
+		}
+	}
+
+	w := newWire(t, l.leader())
+	for _, from := range []int64{0, written[39] + 1, written[40]} { // with control batches throughout, only at the start, and without
+		fromFile := w.records(fetchOf(from, 1<<20))
+		batches, offsets := batchesOf(t, fromFile, 0)
+		want := slices.DeleteFunc(slices.Clone(written), func(offset int64) bool { return offset < from })
+		if !slices.Equal(offsets, want) || len(batches) != len(want) {
+			t.Errorf("from offset %d: got %d batches with the records %v, want only %v", from, len(batches), offsets, want)
+		}
+		if copied := w.records(fetchOf(from, 1<<20, "another")); !bytes.Equal(copied, fromFile) {
+			t.Errorf("from offset %d: got %d bytes, and %d others behind another topic", from, len(fromFile), len(copied))
+		}
+	}
 }
 
 // Where no record is left before the end, kafka-go's Fetch waits for the next one instead of spinning.

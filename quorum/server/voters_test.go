@@ -275,7 +275,7 @@ func (c *cluster) voterSets(from, to int64) (sets []raft.VoterSet) {
 	c.t.Helper()
 	w := newWire(c.t, c.leader())
 	for from < to {
-		for b, err := range record.All(w.records(fetchOf(from, 1<<20))) {
+		for b, err := range record.All(w.records(ownFetchOf(from, 1<<20))) {
 			if err != nil {
 				c.t.Fatal(err)
 			}

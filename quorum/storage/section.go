@@ -17,6 +17,8 @@ type Records struct {
 	Section *Section // if not nil, holds the batches instead of Bytes
 	// HasRecord is set by Find and FindFrom if an application gets a record of the batches; see record.HasRecordFrom.
 	HasRecord bool
+
+	control []span // see WithoutControl
 }
 
 // Size is the length of the batches together.
@@ -89,7 +91,7 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	if err != nil {
 		return Records{}, err
 	}
-	found := Records{HasRecord: record.HasRecordFrom(data, offset)}
+	found := Records{HasRecord: record.HasRecordFrom(data, offset), control: controlSpans(data)}
 	if len(data) < copyBelow {
 		found.Bytes = bytes.Clone(data)
 	} else {

@@ -71,7 +71,6 @@ def librdkafka(c: Client) -> None:
         c.write(send)
 
     settings = {"group.id": c.group or c.id, "enable.auto.commit": bool(c.group), "auto.offset.reset": "earliest", "client.rack": c.rack}
-    settings["enable.auto.offset.store"] = not c.group  # see "librdkafka" in docs/clients.md
     with closing(module.Consumer(rdkafka | settings)) as consumer:
         if c.group:
             consumer.subscribe([topic])
@@ -84,8 +83,6 @@ def librdkafka(c: Client) -> None:
                 say(c.id, "error", m.error())
             else:
                 say(c.id, "record", m.key().decode(), m.offset())
-                if c.group:
-                    consumer.store_offsets(m)
 
 
 def lock_kafka_python_caches() -> None:

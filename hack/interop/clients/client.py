@@ -6,6 +6,7 @@ import signal
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from common import pure, rdkafka, say
 
@@ -189,6 +190,22 @@ def librdkafka_member():
     return c.close
 
 
+def librdkafka_close(count: int) -> None:
+    """Closes a group's member in the middle of a backlog, for count groups, and prints each group's last record."""
+    from confluent_kafka import Consumer
+
+    def member(name: str) -> None:
+        c = Consumer({**rdkafka, "group.id": name, "auto.offset.reset": "earliest"})
+        c.subscribe([topic])
+        while (m := c.poll(1)) is None or m.error():
+            pass
+        c.close()
+        say(name, m.offset())
+
+    with ThreadPoolExecutor(count) as pool:
+        list(pool.map(member, [f"closing-{i}" for i in range(count)]))
+
+
 def kafka_python_member():
     from kafka import KafkaConsumer
 
@@ -223,6 +240,8 @@ if scenario == "load":
     for start in sys.argv[6:]:
         load(int(start))
     os._exit(0)
+elif scenario == "close":
+    librdkafka_close(int(sys.argv[5]))
 elif client == "aiokafka":
     asyncio.run({"member": aiokafka_member, "read": aiokafka_reader}.get(scenario, aiokafka)())
 elif scenario == "read":

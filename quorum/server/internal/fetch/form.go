@@ -15,6 +15,8 @@ import (
 //
 //   - Some Kafka clients advance only by records, whatever their Fetch version. So each of them gets at least one record at or
 //     after its offset, whatever its byte limit. Only quorum/client, which must tell compaction from other gaps, gets every batch.
+//   - librdkafka commits the offsets of control records, also of those behind records that it discards when it closes. An
+//     application can rename that library, so no Kafka client gets a control batch while a record is left before the end.
 //   - Some clients below Fetch version 11 deliver control records as data, or crash on two empty batches in a row. Their responses
 //     have only batches with records.
 //   - Rarely, no record is left before the end: after an election in opaque mode, or the restore of an empty topic. An older
@@ -24,8 +26,8 @@ type Form uint8
 const (
 	// AsStored is for quorum/client from Fetch version 11 on, and for observers.
 	AsStored Form = iota
-	// WithRecord is AsStored, but skips ahead to the next record if the response would have none. It is for all other clients of
-	// those versions.
+	// WithRecord skips ahead to the next record if the response would have none, and leaves out the control batches. If no record
+	// is left, it is AsStored. It is for all other clients of those versions.
 	WithRecord
 	// WithoutGaps replaces each control batch by an empty batch. It is for quorum/client below version 11, which takes a gap
 	// for compaction.
@@ -36,7 +38,7 @@ const (
 	NeverEmpty
 )
 
-// keepsBytes reports whether the response is a range of a file, which can be sent without a copy.
+// keepsBytes reports whether the response has only stored batches, which can be sent from their file.
 func (f Form) keepsBytes() bool { return f == AsStored || f == WithRecord }
 
 // AtEnd adapts a response without records to a Fetch from that offset.

@@ -1,0 +1,58 @@
+package storage_test
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+	"testing/iotest"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+func TestWithoutControlKeepsAllOtherBatches(t *testing.T) {
+	d := sectionLog(t, vfs.NewMem(), t.TempDir())
+	random := rand.New(rand.NewPCG(1, 0))
+	for range 200 {
+		if random.IntN(2) == 0 {
+			mustAppend(t, d, record.EncodeControl(d.Log.End(), 1, 1, raft.LeaderChange{}))
+		} else {
+			mustAppend(t, d, batchOf(d.Log.End(), 1, 1, random.IntN(10_000)))
+		}
+	}
+
+	shortenedSections := 0
+	for range 100 {
+		offset, maxBytes := random.Int64N(d.Log.End()), random.IntN(200_000)
+		stored, err := d.Log.Read(nil, offset, maxBytes, d.Log.End())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var want []byte
+		for b := range record.All(stored) {
+			if !b.IsControl() {
+				want = append(want, b.Raw...)
+			}
+		}
+
+		found, err := d.Log.Find(offset, maxBytes, d.Log.End())
+		if err != nil {
+			t.Fatal(err)
+		}
+		found = found.WithoutControl()
+		switch {
+		case found.Section != nil && len(want) < len(stored):
+			shortenedSections++
+			if err := iotest.TestReader(found.Section, want); err != nil {
+				t.Fatalf("from offset %d, %d bytes: %.200v", offset, maxBytes, err)
+			}
+			found.Close()
+		case !bytes.Equal(bytesOf(t, found), want):
+			t.Fatalf("from offset %d, %d bytes: got %d bytes, want %d others", offset, maxBytes, found.Size(), len(want))
+		}
+	}
+	if shortenedSections < 10 {
+		t.Errorf("only %d of 100 results were sections with control batches", shortenedSections)
+	}
+}
