@@ -100,6 +100,28 @@ func BenchmarkFetch(b *testing.B) {
 	}
 }
 
+// BenchmarkFetchBetweenCommits fetches a MiB of the log in which a group has committed after each small record. A Kafka
+// client gets only the records, and quorum/client gets the file.
+func BenchmarkFetchBetweenCommits(b *testing.B) {
+	l := &randomLog{cluster: newSocketCluster(b, 1, 0)}
+	w := newWire(b, l.leader())
+	write := produceOf(batchOf(b, 1, 100))
+	for range 3000 {
+		w.ask(write)
+		l.commitOffsets(1)
+	}
+
+	for name, request := range map[string][]byte{"kafka": fetchOf(0, 1<<20), "own": ownFetchOf(0, 1<<20)} {
+		b.Run("client="+name, func(b *testing.B) {
+			b.SetBytes(int64(w.ask(request)))
+			b.ReportAllocs()
+			for b.Loop() {
+				w.ask(request)
+			}
+		})
+	}
+}
+
 // BenchmarkFetchSnapshot fetches one 1 MiB chunk of a snapshot at a time over a socket. The client
 // does not allocate.
 func BenchmarkFetchSnapshot(b *testing.B) {

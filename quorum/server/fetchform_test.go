@@ -274,7 +274,7 @@ func TestLargeResponseHasARecord(t *testing.T) {
 	})
 }
 
-// A large response leaves out the control batches too, and is no shorter for that. Behind another topic, it is a copy in memory.
+// A large response leaves out the control batches too, and does not end at one. Behind another topic, it is a copy in memory.
 func TestLargeResponseHasNoControlBatch(t *testing.T) {
 	l := &randomLog{cluster: newSocketCluster(t, 1, 0)}
 	var written []int64

@@ -41,7 +41,7 @@ func isBefore(version string, release ...int) bool {
 	return err != nil || slices.Compare([]int{major, minor, patch}, release) < 0
 }
 
-// skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches between records.
+// skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches.
 const skipsControlSince = 11
 
 // fetchForm chooses the form in which a consumer gets the log.

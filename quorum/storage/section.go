@@ -38,7 +38,7 @@ func (r Records) Close() {
 
 // Section is a byte range of a segment or checkpoint. The file stays open until Close, even if it is
 // deleted. The embedded reader's Outer method returns the file itself, so that the kernel can send
-// from it.
+// from it. After WithoutControl, it may return a reader of several parts of the file instead.
 //
 // After a truncation, the end of the range may be missing or overwritten. That is harmless: only
 // uncommitted records are truncated, only followers read those, and followers validate what they

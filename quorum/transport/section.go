@@ -11,7 +11,7 @@ import (
 // truncated or its disk failed.
 var ErrUnreadable = errors.New("a file to be sent cannot be read")
 
-// Section is a byte range of a file, like io.SectionReader.
+// Section is a byte range of a file, like io.SectionReader. If Outer returns no real file, it is sent through a buffer.
 type Section interface {
 	io.Reader
 	Size() int64

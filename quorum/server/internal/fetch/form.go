@@ -15,8 +15,8 @@ import (
 //
 //   - Some Kafka clients advance only by records, whatever their Fetch version. So each of them gets at least one record at or
 //     after its offset, whatever its byte limit. Only quorum/client, which must tell compaction from other gaps, gets every batch.
-//   - librdkafka commits the offsets of control records, also of those behind records that it discards when it closes. An
-//     application can rename that library, so no Kafka client gets a control batch while a record is left before the end.
+//   - librdkafka commits the offsets of control records, even those that follow records which it discards when it closes. Its software
+//     name is configurable, so no Kafka client gets a control batch while a record is left before the end.
 //   - Some clients below Fetch version 11 deliver control records as data, or crash on two empty batches in a row. Their responses
 //     have only batches with records.
 //   - Rarely, no record is left before the end: after an election in opaque mode, or the restore of an empty topic. An older
