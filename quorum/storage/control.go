@@ -15,7 +15,10 @@ type span struct{ start, end int64 }
 // controlSpans returns where the control batches of raw are. raw must be validated.
 func controlSpans(raw []byte) (spans []span) {
 	at := int64(0)
-	for h := range record.Headers(raw) {
+	for h, err := range record.Headers(raw) {
+		if err != nil {
+			break
+		}
 		end := at + int64(h.Size)
 		switch last := len(spans) - 1; {
 		case !h.IsControl():

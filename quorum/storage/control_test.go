@@ -30,7 +30,10 @@ func TestWithoutControlKeepsAllOtherBatches(t *testing.T) {
 			t.Fatal(err)
 		}
 		var want []byte
-		for b := range record.All(stored) {
+		for b, err := range record.All(stored) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if !b.IsControl() {
 				want = append(want, b.Raw...)
 			}
