@@ -60,6 +60,12 @@ func TestHistoryInWhichAScaleUpWaitsForALostDisk(t *testing.T) {
 	}
 }
 
+func TestHistoryInWhichTheLeadersPodIsGoneBeforeAHandoff(t *testing.T) {
+	if _, failure := play(2237, environmentOf(2237), Next); failure != "" {
+		t.Error(failure)
+	}
+}
+
 // Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
 // with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {

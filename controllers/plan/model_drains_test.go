@@ -183,7 +183,13 @@ func (m *model) cachedElsewhere(id int32) bool {
 
 // checkHandoff requires that clients can reach every voter that may take over, unless the leader exits anyway.
 func (m *model) checkHandoff(s Step) {
-	if a, ok := disruption(s).(HandOff); ok && !m.pods[a.Leader].Terminating && slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
+	a, ok := disruption(s).(HandOff)
+	if !ok {
+		return
+	}
+
+	exits := m.pods[a.Leader] != nil && m.pods[a.Leader].Terminating
+	if !exits && slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
 		m.fail("the leader hands off before clients can reach all of %v: %s\n%s", a.Candidates, s.Message, m)
 	}
 }
