@@ -15,8 +15,6 @@ type returnState struct {
 	copies    []Claim         // users' copies of PVCs, which are not in model.claims
 	conflicts []Conflict      // users' copies of other objects, under names that the quorum needs
 	rejected  map[string]bool // the revisions whose Pods admission rejects
-	// refusesService reports whether a member without a vote needs a Service that the cluster rejects. It may be nil.
-	refusesService func(*modelClaim) bool
 	// waited is the number of reconciles for which each PVC has been owed a Pod.
 	waited map[string]int
 }
@@ -93,8 +91,7 @@ func (m *model) owesPod(c *modelClaim) bool {
 	beyondDoubt := !hasCopy || c.FormattedFor == c.UID || m.memory.PodRevisions[c.Name] != ""
 	hasRevision := !m.returns.rejected[m.revision] || m.knowsAdmittedRevision(c)
 	managed := m.identity != nil && !m.want.Paused && !m.want.Hibernated
-	lacksService := m.returns.refusesService != nil && m.returns.refusesService(c)
-	return inUse && beyondDoubt && hasRevision && managed && !lacksService && m.refuses == nil
+	return inUse && beyondDoubt && hasRevision && managed && m.refuses == nil
 }
 
 func (m *model) anyPodTerminates() bool {

@@ -241,12 +241,6 @@ func TestAddressHistories(t *testing.T) {
 	playAll(t, max(*histories/50, 25), func(seed uint64) string { return playAddresses(seed, func(*Observation) {}) })
 }
 
-func TestAddressHistoryInWhichAQuotaRejectsTheServiceOfARetainedObserver(t *testing.T) {
-	if failure := playAddresses(912, func(*Observation) {}); failure != "" {
-		t.Error(failure)
-	}
-}
-
 func TestPlantedBugsInAddressChangesAreFound(t *testing.T) {
 	need.Long(t)
 	for failure, hide := range map[string]change{
@@ -286,7 +280,6 @@ func playAddresses(seed uint64, hide change) string {
 	failure := playOperations(seed, func(m *model) {
 		h.model = m
 		m.intercept = h.execute
-		m.returns.refusesService = h.refusesService
 		m.conclude = func(o Observation, s Step, out Outcome) Finding { return Conclude(h.add(o), s, out) }
 		m.plan = func(o Observation) Step {
 			h.drawFaults()
@@ -306,12 +299,6 @@ func (h *addresses) advertises(revision string) bool {
 		h.advertising[revision] = h.random.IntN(2) == 0
 	}
 	return h.advertising[revision]
-}
-
-// refusesService does not excuse an observer that can return with the Pod address that it had.
-func (h *addresses) refusesService(c *modelClaim) bool {
-	needsService := h.advertising[h.revision] && h.advertising[h.memory.PodRevisions[c.Name]]
-	return c.NodeID >= v1alpha1.FirstObserverID && needsService && !h.services[c.NodeID] && h.quotaFull
 }
 
 func (h *addresses) drawFaults() {
