@@ -2,6 +2,10 @@ package envtest_test
 
 import (
 	"fmt"
+	"log"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +16,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -30,7 +35,7 @@ var _ = Describe("Helm's --wait and Argo CD's health check", func() {
 		}
 		ns, dir := newNamespace(ctx), GinkgoT().TempDir()
 		Expect(os.CopyFS(dir, fstest.MapFS{
-			"kubeconfig":             {Data: adminKubeConfig},
+			"kubeconfig":             {Data: kubeConfigWithConsistentLists()},
 			"chart/Chart.yaml":       {Data: []byte("{apiVersion: v2, name: q, version: 1.0.0}")},
 			"chart/values.yaml":      {Data: []byte("{voters: {replicas: 1}, rollout: {minReadySeconds: 0}}")},
 			"chart/templates/q.yaml": {Data: []byte("apiVersion: kraft-operator.io/v1alpha1\nkind: MetadataQuorum\nmetadata: {name: q}\nspec: {{ toJson .Values }}")},
@@ -71,6 +76,31 @@ var _ = Describe("Argo CD's health check", func() {
 		Expect(argoHealth(mq)).To(Equal("Progressing"))
 	})
 })
+
+// kubeConfigWithConsistentLists returns a kubeconfig for a proxy of the API server that drops resourceVersion=0.
+// With an etcd that is too old for streaming lists, such as that of conda-forge, Helm's --wait starts with such a list.
+// The API server serves it from a cache that may lack Helm's own change, and Helm then accepts the previous generation.
+func kubeConfigWithConsistentLists() []byte {
+	GinkgoHelper()
+	target, err := url.Parse(cfg.Host)
+	Expect(err).NotTo(HaveOccurred())
+	transport, err := rest.TransportFor(cfg)
+	Expect(err).NotTo(HaveOccurred())
+
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Transport: transport,
+		ErrorLog:  log.New(GinkgoWriter, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(target)
+			if query := r.Out.URL.Query(); query.Get("resourceVersion") == "0" {
+				query.Del("resourceVersion")
+				r.Out.URL.RawQuery = query.Encode()
+			}
+		},
+	})
+	DeferCleanup(proxy.Close)
+	return fmt.Appendf(nil, "{current-context: c, contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}", proxy.URL)
+}
 
 // argoHealth runs the health check in Argo CD's Lua interpreter, with only the base library.
 func argoHealth(mq *v1alpha1.MetadataQuorum) string {
