@@ -101,6 +101,10 @@ func TestTheStatusSaysWhenLostPodsAreNotRecreated(t *testing.T) {
 		"a restored PVC":              {o: quiet(claims(func(c *Claim) { c.UID = "u-restored" }, 0)), want: one},
 		"a clone beside its original": {o: quiet(cloned(0))},
 		"a copy of the quorum":        {o: quiet(func(o *Observation) { o.CopiedFrom = "shop" }), want: PodsNotRecreated},
+		"an observer's rejected Service": {
+			o:       quiet(addressChange(true, allMembers...), withServices(0, 1, 2, 1000), noPod(1001)),
+			rejects: is[ApplyMemberService], want: PodsNotRecreated + " for orders-1001: ",
+		},
 	} {
 		c.o.Memory.Bootstrapped = true
 		step := Next(c.o)

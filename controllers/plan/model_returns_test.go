@@ -15,6 +15,8 @@ type returnState struct {
 	copies    []Claim         // users' copies of PVCs, which are not in model.claims
 	conflicts []Conflict      // users' copies of other objects, under names that the quorum needs
 	rejected  map[string]bool // the revisions whose Pods admission rejects
+	// withoutService has the observers whose Pods need a Service that a quota has rejected in this reconcile.
+	withoutService []int32
 	// waited is the number of reconciles for which each PVC has been owed a Pod.
 	waited map[string]int
 }
@@ -69,7 +71,11 @@ func (m *model) checkPodsReturn() {
 
 	waited := map[string]int{}
 	for name, c := range m.claims {
-		if m.owesPod(c) {
+		switch {
+		case !m.owesPod(c):
+		case m.pods[c.NodeID] == nil && slices.Contains(m.returns.withoutService, c.NodeID):
+			waited[name] = m.returns.waited[name]
+		default:
 			waited[name] = m.returns.waited[name] + 1
 		}
 		if waited[name] > reconcilesMax {
@@ -79,7 +85,8 @@ func (m *model) checkPodsReturn() {
 	m.returns.waited = waited
 }
 
-// owesPod reports whether a PVC lacks a Pod, and no exception in docs/guarantees.md applies.
+// owesPod reports whether a PVC lacks a Pod, and no exception in docs/guarantees.md applies. The caller
+// checks the exception for a rejected Service.
 func (m *model) owesPod(c *modelClaim) bool {
 	if p := m.pods[c.NodeID]; p != nil && (!p.ended() || m.anyPodTerminates()) {
 		return false // terminated Pods are deleted one at a time

@@ -241,6 +241,12 @@ func TestAddressHistories(t *testing.T) {
 	playAll(t, max(*histories/50, 25), func(seed uint64) string { return playAddresses(seed, func(*Observation) {}) })
 }
 
+func TestHistoryInWhichAQuotaRejectsTheServiceOfARetainedObserver(t *testing.T) {
+	if failure := playAddresses(912, func(*Observation) {}); failure != "" {
+		t.Error(failure)
+	}
+}
+
 func TestPlantedBugsInAddressChangesAreFound(t *testing.T) {
 	need.Long(t)
 	for failure, hide := range map[string]change{
@@ -283,6 +289,7 @@ func playAddresses(seed uint64, hide change) string {
 		m.conclude = func(o Observation, s Step, out Outcome) Finding { return Conclude(h.add(o), s, out) }
 		m.plan = func(o Observation) Step {
 			h.drawFaults()
+			m.returns.withoutService = nil
 			o = h.add(o)
 			hide(&o)
 			return Next(o)
@@ -329,6 +336,8 @@ func (h *addresses) execute(a Action) (executed bool) {
 	case ApplyMemberService:
 		if !h.quotaFull {
 			h.services[a.NodeID] = true
+		} else if h.mustAwaitService(a.NodeID) {
+			h.returns.withoutService = append(h.returns.withoutService, a.NodeID)
 		}
 		return true
 	case DeleteMemberService:
@@ -345,6 +354,13 @@ func (h *addresses) execute(a Action) (executed bool) {
 	default:
 	}
 	return false
+}
+
+// mustAwaitService reports whether an observer lacks the Service that both its last Pod and the spec
+// advertise. Other members would send consumers to that address.
+func (h *addresses) mustAwaitService(id int32) bool {
+	last := h.memory.PodRevisions[h.memory.Claims[id]]
+	return id >= v1alpha1.FirstObserverID && !h.services[id] && h.advertising[last] && h.advertising[h.revision]
 }
 
 func (h *addresses) selectPod(a SelectPod) {
@@ -367,8 +383,8 @@ func (h *addresses) checkNewPod(a CreateMemberPod) {
 	if changes && toSpec && (h.lacksNames || lacksService) {
 		h.fail("member %d changes its address to one that does not work\n%s", a.NodeID, h.model)
 	}
-	if last == "" && lacksService && toSpec && a.NodeID >= v1alpha1.FirstObserverID {
-		h.fail("new observer %d starts without its Service\n%s", a.NodeID, h.model)
+	if lacksService && toSpec && a.NodeID >= v1alpha1.FirstObserverID {
+		h.fail("observer %d starts without its Service\n%s", a.NodeID, h.model)
 	}
 }
 
