@@ -307,7 +307,9 @@ var _ = Describe("A rolling upgrade", func() {
 
 	It("does not start if the API server would reject the new Pods", long, func(ctx SpecContext) {
 		op, mq := newQuorum().start(ctx)
-		expectCurrent(ctx, mq)
+		// A voter that has just started may briefly not count as caught up. The update then waits before
+		// its dry run, and the operator reports it as started.
+		expectSteadyState(ctx, op, mq)
 		uids := uidsOf(ctx, mq)
 		for _, template := range []string{
 			`{"spec":{"containers":[{"name":"quorum","command":["/bin/sh"]}]}}`,                  // rejected by the operator
