@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"bytes"
+	"io"
 	"math/rand/v2"
 	"testing"
 	"testing/iotest"
@@ -57,5 +58,41 @@ func TestWithoutControlKeepsAllOtherBatches(t *testing.T) {
 	}
 	if shortenedSections < 10 {
 		t.Errorf("only %d of 100 results were sections with control batches", shortenedSections)
+	}
+}
+
+// The transport closes the connection if a section ends early. So a reader gets no bytes from the wrong place.
+func TestWithoutControlEndsWhereItsFileWasTruncated(t *testing.T) {
+	d := sectionLog(t, vfs.OS, t.TempDir())
+	if err := d.Log.Truncate(1); err != nil {
+		t.Fatal(err)
+	}
+
+	start := d.Log.End()
+	var cut int64
+	var want []byte
+	for i := range 10 {
+		mustAppend(t, d, record.EncodeControl(d.Log.End(), 1, 1, raft.LeaderChange{}))
+		batch := batchOf(d.Log.End(), 1, 1, 20_000)
+		mustAppend(t, d, batch)
+		if i < 5 {
+			want = append(want, batch...)
+			cut = d.Log.End()
+		}
+	}
+
+	found, err := d.Log.Find(start, 1<<20, d.Log.End())
+	if err != nil || found.Section == nil {
+		t.Fatalf("want a section: %+v, %v", found, err)
+	}
+	found = found.WithoutControl()
+	defer found.Close()
+	if err := d.Log.Truncate(cut); err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := io.ReadAll(found.Section)
+	if err != nil || !bytes.Equal(got, want) || len(got) >= found.Size() {
+		t.Errorf("read %d of %d bytes, %v; want the %d bytes before the cut", len(got), found.Size(), err, len(want))
 	}
 }
