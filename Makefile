@@ -187,12 +187,13 @@ GO_TEST = GOGC=400 go test $(TEST_FLAGS)
 GOTESTSUM = go run -modfile=hack/tools/test.mod gotest.tools/gotestsum --format=standard-quiet --hide-summary=skipped $(NO_COLOR_FLAG) \
 	$(if $(KRAFT_TEST_REPORTS),--jsonfile-timing-events='$(KRAFT_TEST_REPORTS)/$@.json') --
 # go test starts packages in the order of its arguments. A slow package that started last would run alone.
-SLOW_PACKAGES = ./quorum/server ./controllers/plan ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum \
-	./quorum/cli ./quorum/sim ./quorum/storage
+SLOW_PACKAGES = ./quorum/server ./quorum/client ./controllers/plan ./hack/monitoring ./charts ./controllers/quorumtest \
+	./controllers/kubectl-quorum ./quorum/cli ./quorum/sim ./quorum/storage ./quorum/cli/remote ./quorum/cli/internal/backup
 
 IF_TESTED = {{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}
+# test-envtest and verify run the two packages that this leaves out.
 UNIT_PACKAGES = $$({ printf '%s\n' $(SLOW_PACKAGES) && go list -e -tags=$(TEST_TAGS) -f '$(IF_TESTED)' ./...; } | \
-	sed "s|^$$(go list -m)|.|" | grep -vx ./controllers/envtest $(OF_PART))
+	sed "s|^$$(go list -m)|.|" | grep -vx -e ./controllers/envtest -e ./hack/verify $(OF_PART))
 
 # test-core runs TestDelivery, with more seeds.
 .PHONY: test-unit
