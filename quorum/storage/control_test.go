@@ -61,10 +61,10 @@ func TestWithoutControlKeepsAllOtherBatches(t *testing.T) {
 	}
 }
 
-// The transport closes the connection if a section ends early. So a reader gets no bytes from the wrong place.
+// The section must end early, because the transport detects a truncated file only by that.
 func TestWithoutControlEndsWhereItsFileWasTruncated(t *testing.T) {
 	d := sectionLog(t, vfs.OS, t.TempDir())
-	if err := d.Log.Truncate(1); err != nil {
+	if err := d.Log.Truncate(1); err != nil { // so that all batches below fit into one segment
 		t.Fatal(err)
 	}
 
