@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// This file tells the user when the operator recreates no lost Pod. docs/guarantees.md lists the causes.
+// This file tells the user when the operator recreates no lost Pod. docs/troubleshooting.md lists the causes.
 
 // PodsNotRecreated is in the message of each such cause that the user has not asked for.
 const PodsNotRecreated = "lost Pods are not recreated"

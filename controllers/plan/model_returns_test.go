@@ -85,7 +85,7 @@ func (m *model) checkPodsReturn() {
 	m.returns.waited = waited
 }
 
-// owesPod reports whether a PVC lacks a Pod, and no exception in docs/guarantees.md applies. The caller
+// owesPod reports whether a PVC lacks a Pod, and no exception in docs/troubleshooting.md applies. The caller
 // checks the exception for a rejected Service.
 func (m *model) owesPod(c *modelClaim) bool {
 	if p := m.pods[c.NodeID]; p != nil && (!p.ended() || m.anyPodTerminates()) {

@@ -35,7 +35,7 @@ markdown_extensions:
 nav:
 - Overview: index.md
 - Tutorial: tutorial.md
-- Evaluate: [concepts.md, guarantees.md, kafka-compatibility.md, benchmarks.md, testing.md]
+- Evaluate: [concepts.md, restarts.md, guarantees.md, kafka-compatibility.md, benchmarks.md, testing.md]
 - Deploy: [install.md, production.md, sizing.md, limits.md, security.md, external.md, platforms.md, standalone.md]
 - Use: [recipes.md, clients.md, table.md, other-languages.md, client-errors.md, go.md]
 - Operate: [operations.md, updates.md, nodes.md, upgrade.md, backup.md, disasters.md, metrics.md, logging.md, troubleshooting.md]
