@@ -1,9 +1,11 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
@@ -81,6 +83,27 @@ func TestResigningLeaderLogsSilentVoters(t *testing.T) {
 		said := leader.logs.with(message)
 		if want := "silent=\"[" + strings.Join(silent, " ") + "]\""; len(said) != 1 || !strings.Contains(said[0], want) {
 			t.Errorf("the leader said %q, want %s", said, want)
+		}
+	})
+}
+
+func TestHandoffLogsOnlyKnownValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		old := c.leader()
+		epoch, successor := c.status(old).Epoch, c.others(old)[0]
+		c.lead(successor)
+		gap := c.awaitHandoff(old, epoch).WriteGap
+
+		members := fmt.Sprintf("from=%d target=%s", old.ID, c.Voters[successor.ID].Key)
+		for phase, rest := range map[string]string{
+			"Converging": "",
+			"Resigned":   " request=EndQuorumEpoch",
+			"Succeeded":  fmt.Sprintf(" leader=%d epoch=%d writeGap=%v measuredBy=old-leader", successor.ID, epoch+1, time.Duration(gap)),
+		} {
+			if want := " phase=" + phase + " " + members + rest + "\n"; len(old.logs.with(want)) != 1 {
+				t.Errorf("the old leader has logged %q, want one line that ends in %q", old.logs.with("msg=Handoff"), want)
+			}
 		}
 	})
 }

@@ -108,8 +108,7 @@ func (l *Loop) logChanges(before, v *view) {
 			"member", b.Voter.String(), "offset", b.End, "acknowledged", b.Acknowledged)
 	}
 	if h := v.Handoff; h.Phase != before.Handoff.Phase || h.WriteGap != before.Handoff.WriteGap {
-		l.Log.Info("Handoff", "phase", string(h.Phase), "from", h.From, "target", h.Target.String(), "leader", h.To, "epoch", h.ToEpoch,
-			"reason", h.Message, "writeGap", h.WriteGap, "measuredBy", h.MeasuredBy)
+		l.logHandoff(h)
 	}
 	if n := v.Snapshots.Newest; n.ID != before.Snapshots.Newest.ID {
 		l.Log.Info("Got a new snapshot", "offset", n.ID.Offset, "epoch", n.ID.Epoch, "bytes", n.Size, "records", n.Records)
@@ -128,6 +127,31 @@ func (l *Loop) logChanges(before, v *view) {
 		l.Log.Warn("Free space crossed the reserve", "below", v.DiskLow, "reserve", l.dir.Reserve(),
 			"ballast", l.dir.HasBallast(), "reason", v.DiskAdvice)
 	}
+}
+
+// logHandoff logs a phase of a handoff, with the values that are known by then.
+func (l *Loop) logHandoff(h raft.HandoffStatus) {
+	if h.Phase == raft.HandoffNone { // this member was the successor, but another one was elected
+		return
+	}
+
+	log := l.Log.With("phase", string(h.Phase), "from", h.From)
+	if h.Target.ID != raft.None {
+		log = log.With("target", h.Target.String())
+	}
+	if h.To != raft.None {
+		log = log.With("leader", h.To, "epoch", h.ToEpoch)
+	}
+	if h.Message != "" {
+		log = log.With("reason", h.Message)
+	}
+	if h.MeasuredBy != "" {
+		log = log.With("writeGap", h.WriteGap, "measuredBy", h.MeasuredBy)
+	}
+	if h.Phase == raft.HandoffResigned {
+		log = log.With("request", "EndQuorumEpoch")
+	}
+	log.Info("Handoff")
 }
 
 // logHistory logs when a lack of space ends the compaction lag, and when the lag is back.
