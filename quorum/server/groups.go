@@ -68,6 +68,11 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	}
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Group{ID: r.id, Request: asked}, func(done group.Response) {
+			if r.wouldNotRetry(done) {
+				r.in.Close(errNotCoordinator)
+				return
+			}
+
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {
 				done = s.listElsewhere()
 			}

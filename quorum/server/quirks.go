@@ -1,10 +1,12 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/fetch"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -39,6 +41,18 @@ func isBefore(version string, release ...int) bool {
 	var major, minor, patch int
 	_, err := fmt.Sscanf(version, "v%d.%d.%d", &major, &minor, &patch)
 	return err != nil || slices.Compare([]int{major, minor, patch}, release) < 0
+}
+
+var errNotCoordinator = errors.New("OffsetFetch at a member that is not the coordinator")
+
+// wouldNotRetry reports whether the member must close the connection instead of sending a group
+// response. After NOT_COORDINATOR, librdkafka does not repeat an OffsetFetch, and keeps the
+// partition without reading it (confluentinc/librdkafka#5586). It does retry after a closed
+// connection. Programs rename that library, so any software name counts. kafkajs, which sends
+// none, would reconnect in a tight loop.
+func (r *request) wouldNotRetry(response group.Response) bool {
+	fetched, isOffsetFetch := response.(group.Fetched)
+	return isOffsetFetch && fetched.Error == group.NotCoordinator && r.named
 }
 
 // skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches.

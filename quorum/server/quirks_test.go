@@ -1,13 +1,19 @@
 package server
 
 import (
+	"bufio"
 	"context"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -74,4 +80,44 @@ func TestOwnClientIsRecognized(t *testing.T) {
 	if err != nil || !(&request{Request: decoded}).isOwnClient() {
 		t.Errorf("the first request of quorum/client is %+v, %v", decoded, err)
 	}
+}
+
+func TestOffsetFetchOfANamedClientClosesTheConnectionAtAFormerLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		former := c.leader()
+		leader := c.others(former)[0]
+		c.lead(leader)
+
+		named := func(m *testMember) *kafkaConn { return requester{}.open(c, m.Listeners[config.Client]) }
+		request := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}}
+		var response kmsg.OffsetFetchResponse
+		if !named(leader).send(request, &response) || response.Groups[0].ErrorCode != 0 {
+			t.Errorf("the leader responds with %+v, want no error", response)
+		}
+
+		k := named(former)
+		var beat kmsg.HeartbeatResponse
+		if !k.send(&kmsg.HeartbeatRequest{Group: "g"}, &beat) || beat.ErrorCode != kerr.NotCoordinator.Code {
+			t.Errorf("a Heartbeat gets %+v, want NOT_COORDINATOR", beat)
+		}
+		if k.send(request, &response) {
+			t.Errorf("a client with a name gets %+v, want a closed connection", response)
+		}
+
+		conn := c.mustConnect(former.Listeners[config.Client])
+		nameless := &kafkaConn{t: t, conn: conn, in: bufio.NewReader(conn), versions: k.versions}
+		if !nameless.send(request, &response) || response.Groups[0].ErrorCode != kerr.NotCoordinator.Code {
+			t.Errorf("a client without a name gets %+v, want NOT_COORDINATOR", response)
+		}
+
+		// This leader still has a coordinator when the request arrives, but cannot confirm that it leads.
+		k = named(leader)
+		for _, m := range c.others(leader) {
+			c.killMember(m)
+		}
+		if k.send(request, &response) {
+			t.Errorf("without a majority, a client with a name gets %+v, want a closed connection", response)
+		}
+	})
 }
