@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/group"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/fetch"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -53,6 +55,19 @@ var errNotCoordinator = errors.New("OffsetFetch at a member that is not the coor
 func (r *request) wouldNotRetry(response group.Response) bool {
 	fetched, isOffsetFetch := response.(group.Fetched)
 	return isOffsetFetch && fetched.Error == group.NotCoordinator && r.named
+}
+
+// leaderlessPause limits a connection to ten retries a second during an outage.
+const leaderlessPause = 100 * time.Millisecond
+
+// pauseWithoutLeader delays a request if the member has had no leader for longer than a failover
+// takes. Java repeats its Fetch, and aiokafka its Metadata, without a back-off for as long as there
+// is no leader. A throttle time would not do, because aiokafka ignores it.
+func (s *server) pauseWithoutLeader(r *request) {
+	v := s.view.Load()
+	if v.LeaderForClients() == raft.None && v.LeaderIsOverdue() && !r.isOwnClient() {
+		time.Sleep(leaderlessPause)
+	}
 }
 
 // skipsControlSince is the first Fetch version whose clients all skip control batches and empty batches.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -118,6 +119,81 @@ func TestOffsetFetchOfANamedClientClosesTheConnectionAtAFormerLeader(t *testing.
 		}
 		if k.send(request, &response) {
 			t.Errorf("without a majority, a client with a name gets %+v, want a closed connection", response)
+		}
+	})
+}
+
+// isPaused sends a request that does not wait for records, and reports whether its response was delayed.
+func isPaused(m *testMember, clientID string, request kmsg.Request) bool {
+	w := newWire(m.cluster.t, m)
+	defer w.conn.Close()
+
+	began := time.Now()
+	w.ask(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, 1))
+	return time.Since(began) >= leaderlessPause
+}
+
+// retriedRequests are the requests that Java and aiokafka repeat while there is no leader.
+func retriedRequests(end int64) []kmsg.Request {
+	fetch := fetchFrom(end, 12)
+	fetch.MaxWaitMillis = 0
+	return []kmsg.Request{fetch, &kmsg.MetadataRequest{Version: 9}}
+}
+
+func TestRetriesOfKafkaClientsArePausedWithoutAMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		m := c.leader()
+		requests := retriedRequests(c.status(m).HighWatermark)
+		expect := func(when, clientID string, want bool) {
+			t.Helper()
+			for _, request := range requests {
+				if got := isPaused(m, clientID, request); got != want {
+					t.Errorf("%s, %s of %q is paused: %t, want %t", when, kmsg.NameForKey(request.Key()), clientID, got, want)
+				}
+			}
+		}
+
+		for _, follower := range c.others(m) {
+			c.killMember(follower)
+		}
+		c.await("the leader to resign", func() bool { return c.status(m).Role != "Leader" })
+		time.Sleep(3 * time.Second)
+		expect("within two fetch timeouts", "java", false)
+
+		time.Sleep(time.Second + beatEvery)
+		expect("after two fetch timeouts", "java", true)
+		expect("after two fetch timeouts", wire.OwnClientID, false)
+
+		for _, follower := range c.others(m) {
+			c.start(follower)
+		}
+		c.leader()
+		expect("with a new leader", "java", false)
+	})
+}
+
+func TestFailoverPausesNoRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLinkedCluster(t, rushRate, 3, 0)
+		old := c.leader()
+		before, survivors := c.status(old), c.others(old)
+		for _, m := range survivors { // silence takes longer to detect than a refused connection
+			c.network().Cut(old.IP, m.IP, false)
+			c.network().Cut(m.IP, old.IP, false)
+		}
+
+		for began := time.Now(); time.Since(began) < 6*time.Second; time.Sleep(20 * time.Millisecond) {
+			for _, m := range survivors {
+				for _, request := range retriedRequests(before.HighWatermark) {
+					if isPaused(m, "java", request) {
+						t.Fatalf("member %d paused %s after %v", m.ID, kmsg.NameForKey(request.Key()), time.Since(began))
+					}
+				}
+			}
+		}
+		if s := c.status(survivors[0]); s.Epoch == before.Epoch {
+			t.Errorf("the epoch is still %d, want an election", s.Epoch)
 		}
 	})
 }

@@ -173,8 +173,11 @@ func (v *View) unreachableClause() string {
 // below the reserve, or it has heard from no leader for longer than an election takes. Consumers that
 // read from it would wait indefinitely.
 func (v *View) Stalled() bool {
-	return v.Role != raft.Leader && (v.Stuck > 0 || v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
+	return v.Role != raft.Leader && (v.Stuck > 0 || v.DiskLow || v.LeaderIsOverdue())
 }
+
+// LeaderIsOverdue reports whether the member has heard from no leader for longer than a failover takes.
+func (v *View) LeaderIsOverdue() bool { return v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout) }
 
 // Nodes lists the members that have the given listener. For the CLIENT listener it omits members that
 // have stopped fetching, so that clients do not try them.
