@@ -39,7 +39,7 @@ type state struct {
 	Committed int64 // committed, and on the member's own disk
 }
 
-// cluster is the processes of one turn. The first members are the voters.
+// cluster is the processes of one turn, or of all turns of Kafka. The first members are the voters.
 type cluster struct {
 	system      system
 	options     *options
@@ -48,6 +48,7 @@ type cluster struct {
 	fail        func(error) // ends the turn, from any goroutine
 	members     []*member
 	hosts       []*netlab.Host // of the voters, if they are not on loopback
+	warmLeader  *member        // Kafka's, once its nodes run
 
 	dir      string
 	claim    net.Listener // reserves the block of ports by listening on its first one
@@ -73,7 +74,7 @@ type process struct {
 // down.
 const firstPort, endPort, blockPorts = 14000, 17000, 500
 
-func newCluster(ctx context.Context, s system, o *options, fail func(error)) (*cluster, error) {
+func newCluster(ctx context.Context, o *options, fail func(error)) (*cluster, error) {
 	for port := firstPort; port < endPort; port += blockPorts {
 		claim, err := listen(ctx, loopback(port))
 		if err != nil {
@@ -86,7 +87,7 @@ func newCluster(ctx context.Context, s system, o *options, fail func(error)) (*c
 		if err != nil {
 			return nil, errors.Join(err, claim.Close())
 		}
-		return &cluster{system: s, options: o, fail: fail, dir: dir, claim: claim, lastPort: port}, nil
+		return &cluster{options: o, fail: fail, dir: dir, claim: claim, lastPort: port}, nil
 	}
 	return nil, fmt.Errorf("no block of ports from %d to %d is free", firstPort, endPort)
 }
@@ -110,11 +111,13 @@ func (c *cluster) addHosts(ctx context.Context) error {
 
 // up starts the voters and returns their leader.
 func (c *cluster) up(ctx context.Context, properties ...string) (*member, error) {
+	if k, isKafka := c.system.(apacheKafka); isKafka {
+		return k.up(ctx, c)
+	}
+
 	c.properties = properties
-	for range voters {
-		if _, err := c.newMember(ctx); err != nil {
-			return nil, err
-		}
+	if err := c.addVoters(ctx); err != nil {
+		return nil, err
 	}
 	for _, m := range c.members {
 		if err := c.start(ctx, m); err != nil {
@@ -132,6 +135,16 @@ func (c *cluster) up(ctx context.Context, properties ...string) (*member, error)
 		}
 	}
 	return leader, err
+}
+
+// addVoters does not start them.
+func (c *cluster) addVoters(ctx context.Context) error {
+	for range voters {
+		if _, err := c.newMember(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addObservers returns once they have caught up.
@@ -219,6 +232,8 @@ func (m *member) stop(by syscall.Signal) {
 	}
 }
 
+func (m *member) stopped() bool { return m.process == nil || m.process.stopping.Load() }
+
 func (c *cluster) leader(ctx context.Context) (leader *member, s state, err error) {
 	err = awaitChecked(ctx, "a leader", func() (bool, error) {
 		var failed error
@@ -289,12 +304,17 @@ func (c *cluster) close() error {
 	if err := os.RemoveAll(c.dir); err != nil {
 		return err
 	}
-	parent, err := os.Open(c.options.dir)
+	return syncDir(c.options.dir)
+}
+
+// syncDir follows a removal of files, or the next turn's first fsync would pay for it.
+func syncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer parent.Close()
-	return parent.Sync() // or the next system's first fsync would pay for the removal
+	defer dir.Close()
+	return dir.Sync()
 }
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -26,6 +25,8 @@ type options struct {
 	tableKeys           int
 	quorums, properties []string
 	etcd, nats, fleet   string
+	kafka               string
+	kafkaPlateau        time.Duration
 	readersMax          int
 	hashicorpBatch      int
 	congestion          string
@@ -53,7 +54,7 @@ func parseFlags() *options {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
 	flag.StringVar(&o.scenarios, "scenarios", "writers", "scenarios to measure, separated by commas: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours", "systems to measure: floor, hashicorp, etcd, nats, ours (with franz-go) or tables")
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours", "systems to measure: floor, hashicorp, etcd, nats, kafka, kafka-flush, ours (with franz-go) or tables")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.DurationVar(&o.deadline, "deadline", 0, "how long one system may take for one scenario (default: enough for each scenario)")
@@ -63,6 +64,8 @@ func parseFlags() *options {
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
+	flag.StringVar(&o.kafka, "kafka", "", "the directory with Apache Kafka's jars, which hack/bench/kafka-jars prints")
+	flag.DurationVar(&o.kafkaPlateau, "kafka-plateau", 30*time.Second, "Kafka warms up until its rate has not risen for this long")
 	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the families start and restart")
 	flag.IntVar(&o.readersMax, "readers-max", 0, "at most so many readers in the families start and restart; 0: no limit")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
@@ -84,8 +87,8 @@ func beside(program string) string {
 }
 
 func run(o *options) error {
-	if flag.NArg() > 0 || min(o.rounds, o.tableKeys) < 1 || o.duration <= 0 || o.readersMax < 0 {
-		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
+	if flag.NArg() > 0 || min(o.rounds, o.tableKeys) < 1 || min(o.duration, o.kafkaPlateau) <= 0 || o.readersMax < 0 {
+		return errors.New("want only flags, and rounds, durations and sizes above 0: see -help")
 	}
 	chosen, err := chooseScenarios(o.scenarios)
 	if err != nil {
@@ -120,27 +123,34 @@ func run(o *options) error {
 	}
 
 	var failures []error
-	for i, t := range turns {
-		began := now()
-		measured, err := t.take(ctx, o)
+	taken, began := 0, now()
+	report := func(t turn, measured figures, err error) {
 		if ctx.Err() != nil {
-			failures = append(failures, context.Cause(ctx))
-			break
+			return
 		}
-		fmt.Fprintf(os.Stderr, "[%d/%d] %-25s %-10s %4.1f s  ", i+1, len(turns), t.scenario.name, t.entrant.name, (now() - began).Seconds())
-		if errors.Is(err, errNoCgroup) || errors.Is(err, netlab.ErrUnavailable) {
+		taken++
+		fmt.Fprintf(os.Stderr, "[%d/%d] %-25s %-11s %4.1f s  ", taken, len(turns), t.scenario.name, t.entrant.name, (now() - began).Seconds())
+		began = now()
+
+		switch {
+		case errors.Is(err, errNoCgroup) || errors.Is(err, netlab.ErrUnavailable):
 			fmt.Fprintln(os.Stderr, "skipped:", err)
-			continue
-		}
-		if err != nil {
+		case err != nil:
 			fmt.Fprintln(os.Stderr, "FAILED:", err)
 			fmt.Fprintln(lines, failureLine(t.scenario.name, t.entrant.name, err))
 			failures = append(failures, fmt.Errorf("%s of %s: %w", t.scenario.name, t.entrant.name, err))
-			continue
+		default:
+			fmt.Fprintln(os.Stderr, "done")
+			fmt.Fprintln(lines, benchmarkLine(t.scenario.name, t.entrant.name, measured))
 		}
-		fmt.Fprintln(os.Stderr, "done")
-		fmt.Fprintln(lines, benchmarkLine(t.scenario.name, t.entrant.name, measured))
 	}
+	for taken < len(turns) && ctx.Err() == nil {
+		takeOnOneCluster(ctx, o, turns[taken:], report)
+	}
+	if taken < len(turns) {
+		failures = append(failures, context.Cause(ctx))
+	}
+
 	if inMemory(o.dir) {
 		fmt.Fprintf(os.Stdout, "%s is in memory, so fsync did nothing: give -dir a directory on a disk.\n", o.dir)
 	}
@@ -158,12 +168,14 @@ func openOut(o *options) (*os.File, error) {
 type kind string
 
 const (
-	floorKind     kind = "floor"
-	hashicorpKind kind = "hashicorp"
-	etcdKind      kind = "etcd"
-	natsKind      kind = "nats"
-	oursKind      kind = "ours"
-	tablesKind    kind = "tables"
+	floorKind      kind = "floor"
+	hashicorpKind  kind = "hashicorp"
+	etcdKind       kind = "etcd"
+	natsKind       kind = "nats"
+	kafkaKind      kind = "kafka"
+	kafkaFlushKind kind = "kafka-flush"
+	oursKind       kind = "ours"
+	tablesKind     kind = "tables"
 )
 
 // entrant is a system under its name in the results.
@@ -172,6 +184,8 @@ type entrant struct {
 	kind   kind
 	system system
 }
+
+func (e entrant) isKafka() bool { return e.kind == kafkaKind || e.kind == kafkaFlushKind }
 
 // optional has the systems that take long to compile. Each is added by the build tag of its name.
 var optional = map[kind]func(*options) system{}
@@ -189,6 +203,12 @@ func chooseEntrants(o *options) ([]entrant, error) {
 				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-programs", k)
 			}
 			all = append(all, entrant{word, k, optional[k](o)})
+		case kafkaKind, kafkaFlushKind:
+			kafka, err := newApacheKafka(o.kafka, k == kafkaFlushKind)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, entrant{name: word, kind: k, system: kafka})
 		case oursKind, tablesKind:
 			ours, err := ourEntrants(k, o.quorums, o.properties)
 			if err != nil {
@@ -196,7 +216,7 @@ func chooseEntrants(o *options) ([]entrant, error) {
 			}
 			all = append(all, ours...)
 		default:
-			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, ours or tables", word)
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, kafka, kafka-flush, ours or tables", word)
 		}
 	}
 	for i, e := range all {
@@ -240,45 +260,4 @@ func splitBinary(binary string) (name, path string) {
 		return name, path
 	}
 	return "ours", binary
-}
-
-// turn is one scenario on a new cluster of one system.
-type turn struct {
-	scenario scenario
-	entrant  entrant
-}
-
-// schedule runs the turns of a scenario back to back, so that a slow minute of the machine affects all
-// systems. Each round begins with a different system.
-func schedule(rounds int, chosen []scenario, entrants []entrant) []turn {
-	var turns []turn
-	for round := range rounds {
-		for _, s := range chosen {
-			able := slices.DeleteFunc(slices.Clone(entrants), func(e entrant) bool { return !slices.Contains(s.kinds, e.kind) })
-			for i := range able {
-				turns = append(turns, turn{s, able[(i+round)%len(able)]})
-			}
-		}
-	}
-	return turns
-}
-
-// errTooSlow ends a turn at a deadline.
-var errTooSlow = errors.New("too slow")
-
-func (t turn) take(ctx context.Context, o *options) (figures, error) {
-	enough := 3*time.Minute + 4*o.duration + time.Duration(o.tableKeys)*5*time.Millisecond // etcd fills slowly
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(o.deadline, enough), errTooSlow)
-	defer cancel()
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	c, err := newCluster(ctx, t.entrant.system, o, fail)
-	if err != nil {
-		return nil, err
-	}
-	measured, err := t.scenario.measure(ctx, c)
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-		err = cause
-	}
-	return measured, errors.Join(err, c.close())
 }

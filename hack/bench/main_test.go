@@ -25,17 +25,42 @@ func TestSystemsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestKafkaComesLastAndWritesBeforeItLosesANode(t *testing.T) {
+	chosen, err := chooseScenarios("gap=kill,gap=silent,writers=1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, each := range schedule(2, chosen, []entrant{{name: "kafka", kind: kafkaKind}, {name: "nats", kind: natsKind}}) {
+		got = append(got, each.scenario.name+" "+each.entrant.name)
+	}
+
+	want := []string{
+		"writers=1 nats", "gap=kill nats", "writers=1 nats", "gap=kill nats",
+		"writers=1 kafka", "writers=1 kafka", "gap=kill kafka", "gap=kill kafka",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestTheReleaseMeasuresEveryScenario(t *testing.T) {
 	script, err := os.ReadFile("release")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var measured, all []string
+	var measured, all, ofKafka []string
 	for _, match := range regexp.MustCompile(`(?m)^measure (\S+)`).FindAllStringSubmatch(string(script), -1) {
 		measured = append(measured, strings.Split(match[1], ",")...)
 	}
 	for _, s := range allScenarios() {
 		all = append(all, s.name)
+		if slices.Contains(s.kinds, kafkaKind) {
+			ofKafka = append(ofKafka, s.name)
+		}
+	}
+	if want := "\nmeasure_kafka " + strings.Join(ofKafka, " ") + "\n"; !strings.Contains(string(script), want) {
+		t.Errorf("the script lacks the line %q", want)
 	}
 
 	slices.Sort(measured)
@@ -64,6 +89,7 @@ func TestFlagsThatWouldMixFiguresUpAreRefused(t *testing.T) {
 		"two systems are called ours": {systems: "ours", quorums: []string{"/a", "/b"}},
 		"no -quorum has that name":    {systems: "ours", quorums: []string{"/a"}, properties: []string{"new:x=1"}},
 		`-systems "our"`:              {systems: "hashicorp,our"},
+		"has no jar of Apache Kafka":  {systems: "kafka", kafka: t.TempDir()},
 	} {
 		if _, err := chooseEntrants(&o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -35,7 +35,11 @@ func (s stage) then(f func(context.Context, *load) (figures, error)) measurement
 		if err := c.addObservers(ctx, s.observers); err != nil {
 			return nil, err
 		}
-		l, err := startLoad(ctx, c, leader, s.workload)
+		w := s.workload
+		if c.warmLeader != nil {
+			w.settle += c.options.warmUpWindow()
+		}
+		l, err := startLoad(ctx, c, leader, w)
 		if err != nil {
 			return nil, err
 		}

@@ -24,10 +24,11 @@ var (
 const droppedScenario = "gap=dropped"
 
 func allScenarios() []scenario {
-	writing := []kind{floorKind, hashicorpKind, etcdKind, natsKind, oursKind}
-	batching := []kind{floorKind, hashicorpKind, etcdKind, oursKind} // a bucket of NATS has no transactions
+	writing := []kind{floorKind, hashicorpKind, etcdKind, natsKind, oursKind, kafkaKind, kafkaFlushKind}
+	batching := []kind{floorKind, hashicorpKind, etcdKind, oursKind, kafkaKind, kafkaFlushKind} // a bucket of NATS has no transactions
 	electing := []kind{etcdKind, oursKind, tablesKind}
 	withNATS := []kind{etcdKind, natsKind, oursKind, tablesKind}
+	stopping := []kind{etcdKind, natsKind, oursKind, tablesKind, kafkaKind, kafkaFlushKind}
 	shortOverhead := faultWorkload()
 	shortOverhead.overhead = 250 * time.Millisecond
 
@@ -36,7 +37,9 @@ func allScenarios() []scenario {
 		{name: "writers=256", kinds: writing, measure: stage{workload: usual(256, 1)}.then(commits)},
 		{name: "writers=16x64", kinds: batching, measure: stage{workload: usual(16, 64)}.then(commits)},
 
-		{name: "gap=kill", kinds: withNATS, measure: gapOf(stopBy(syscall.SIGKILL))},
+		// These follow the writers, because they cost Kafka a warm node.
+		{name: "gap=stop", kinds: stopping, measure: gapOf(stopBy(syscall.SIGTERM))},
+		{name: "gap=kill", kinds: stopping, measure: gapOf(stopBy(syscall.SIGKILL))},
 		{name: droppedScenario, kinds: electing, measure: droppedGap},
 		{name: "gap=silent", kinds: electing, measure: gapOf(freeze)},
 		{name: "gap=silent1s", kinds: electing, measure: gapOf(freeze, "controller.quorum.fetch.timeout.ms=1000")},
