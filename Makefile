@@ -320,7 +320,7 @@ ON_PODS = $(SELECTED) go test -tags=e2e -count=1 -timeout=0 -v ./hack/pods
 .PHONY: bench-files
 # The shared flags only slow down Kubernetes' libraries, which no member or sidecar links.
 bench-files: export GOFLAGS := $(shell hack/tools/goflags)
-bench-files: ## Time a write until five Pods have it in a file, beside a mounted ConfigMap, into hack/bench/results (root)
+bench-files: ## Time a write until five Pods have it in a file, beside a watched and a mounted ConfigMap, into hack/bench/results (root)
 	$(ON_PODS) -run '^TestFiles$$' -files=dist/$@.txt
 	{ hack/bench/machine && cat dist/$@.txt; } >hack/bench/results/files.txt
 

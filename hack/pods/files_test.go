@@ -20,23 +20,30 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 )
 
-var filesResults = flag.String("files", "", "run the benchmark TestFiles, and write its results to this `FILE`")
+var (
+	filesResults = flag.String("files", "", "run the benchmark TestFiles, and write its results to this `FILE`")
+	filesChanges = flag.Int("files-changes", 41, "the number of changes that TestFiles measures")
+)
 
 const (
-	filesPods    = 5
-	filesChanges = 41
+	filesPods = 5
 	// A kubelet updates a Pod's volumes every 60 to 90 s. At this interval, the changes fall at all points of that period.
 	changeInterval = 3 * time.Second
 )
 
-// TestFiles measures the time from a write until several Pods have it in a file, through a sidecar and through a mounted ConfigMap.
+// TestFiles measures the time from a write until several Pods have it in a file: through quorum sync,
+// through a sidecar that watches a ConfigMap, and through a mounted ConfigMap.
 func TestFiles(t *testing.T) {
 	if *filesResults == "" {
 		t.Skip("a benchmark: make bench-files runs it")
+	}
+	if *filesChanges < 1 {
+		t.Fatal("-files-changes must be at least 1")
 	}
 	onPods(t, func(s *suite) {
 		b := &filesBenchmark{suite: s}
@@ -46,19 +53,94 @@ func TestFiles(t *testing.T) {
 		s.step("install the operator", s.Install)
 		s.step("apply config/samples: the quorum forms", s.FormInHaste)
 		s.step("start a sidecar that keeps keys as files", s.StartSidecar)
-		s.step("from a write to the files, beside a ConfigMap", b.compareWithConfigMap)
+		s.step("start sidecars that watch a ConfigMap", b.startWatchers)
+		s.step("from a write to the files, beside ConfigMaps", b.compareWithConfigMaps)
 		s.step("one change among 10,000 files", b.changeOneOfMany)
 		s.step("read everything back", s.ReadBack)
 		s.step("record the results", b.record)
-	})
+	}, "configmapwatch")
 }
 
 type filesBenchmark struct {
 	*suite
-	results []string // lines in Go's benchmark format
+	watchers []scenario.SidecarPod
+	results  []string // lines in Go's benchmark format
 }
 
-func (b *filesBenchmark) compareWithConfigMap(ctx context.Context) (string, error) {
+// watchersManifest takes the namespace, the number of Pods and the image.
+const watchersManifest = `
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: watched, namespace: %[1]s}
+data: {value: "0"}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: watcher, namespace: %[1]s}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: watcher, namespace: %[1]s}
+rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [watched], verbs: [watch]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: watcher, namespace: %[1]s}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: watcher}
+subjects: [{kind: ServiceAccount, name: watcher, namespace: %[1]s}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: watcher, namespace: %[1]s}
+spec:
+  replicas: %[2]d
+  selector: {matchLabels: {app: watcher}}
+  template:
+    metadata: {labels: {app: watcher}}
+    spec:
+      serviceAccountName: watcher
+      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+      volumes: [{name: files, emptyDir: {}}]
+      containers:
+      - name: sidecar
+        image: %[3]s
+        command: [/configmapwatch, watched, /files]
+        securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        volumeMounts: [{name: files, mountPath: /files}]
+`
+
+const watchedFile = "files/current/value"
+
+// startWatchers returns once each Pod has the file, and so an open watch.
+func (b *filesBenchmark) startWatchers(ctx context.Context) (string, error) {
+	if err := b.apply(ctx, fmt.Sprintf(watchersManifest, b.Namespace, filesPods, os.Getenv("KRAFT_TEST_WATCH_IMAGE"))); err != nil {
+		return "", err
+	}
+
+	return "each Pod has the ConfigMap as a file", b.Wait(ctx, 3*time.Minute, func(ctx context.Context) (string, error) {
+		var list corev1.PodList
+		err := b.Kube.List(ctx, &list, client.InNamespace(b.Namespace), client.MatchingLabels{"app": "watcher"})
+		if err != nil || len(list.Items) != filesPods {
+			return "the watching Pods", err
+		}
+
+		b.watchers = nil
+		for _, pod := range list.Items {
+			sidecar, err := scenario.ProcessOf(pod.UID, "/configmapwatch")
+			root := fmt.Sprintf("/proc/%d/root", sidecar)
+			if err == nil {
+				_, err = os.Stat(filepath.Join(root, watchedFile))
+			}
+			if err != nil {
+				return "the file of " + pod.Name, err
+			}
+			b.watchers = append(b.watchers, scenario.SidecarPod{Name: pod.Name, Sidecar: sidecar, Root: root})
+		}
+		return "", nil
+	})
+}
+
+func (b *filesBenchmark) compareWithConfigMaps(ctx context.Context) (string, error) {
 	pods, err := b.scaleSidecars(ctx, filesPods)
 	if err != nil {
 		return "", err
@@ -67,18 +149,20 @@ func (b *filesBenchmark) compareWithConfigMap(ctx context.Context) (string, erro
 	if err != nil {
 		return "", err
 	}
-	update := func(ctx context.Context, value string) error {
-		return b.Kube.Update(ctx, &corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: "mounted"}, Data: map[string]string{"value": value},
-		})
-	}
 
-	b.Printf("     change the key and the ConfigMap %d times, and wait for the kubelets", filesChanges)
+	b.Printf("     change the key and both ConfigMaps %d times, and wait for the kubelets", *filesChanges)
 	synced := &delivery{pods: pods, file: "files/value", write: write, interval: changeInterval, poll: time.Millisecond}
-	mounted := &delivery{pods: pods, file: "mounted/value", write: update, interval: changeInterval, poll: 100 * time.Millisecond}
+	watched := &delivery{
+		pods: b.watchers, file: watchedFile, write: b.configMapWriter("watched"), interval: changeInterval, poll: time.Millisecond,
+	}
+	mounted := &delivery{
+		pods: pods, file: "mounted/value", write: b.configMapWriter("mounted"), interval: changeInterval, poll: 100 * time.Millisecond,
+	}
 	group, running := errgroup.WithContext(ctx)
-	group.Go(func() error { return synced.measure(running) })
-	group.Go(func() error { return mounted.measure(running) })
+	for _, d := range []*delivery{synced, watched, mounted} {
+		group.Go(func() error { return d.measure(running) })
+		time.Sleep(changeInterval / 3) // so that their changes do not compete for the CPU
+	}
 	if err := group.Wait(); err != nil {
 		return "", err
 	}
@@ -91,8 +175,10 @@ func (b *filesBenchmark) compareWithConfigMap(ctx context.Context) (string, erro
 	load := strings.Fields(string(averages))[1]
 	b.results = append(b.results,
 		fmt.Sprintf("BenchmarkLog/files=pods/system=ours 1 %s %s load", synced.figures(), load),
+		fmt.Sprintf("BenchmarkLog/files=pods/system=configmap-watch 1 %s", watched.figures()),
 		fmt.Sprintf("BenchmarkLog/files=pods/system=configmap 1 %s", mounted.figures()))
-	return fmt.Sprintf("quorum sync: %s; ConfigMap: %s; load average %s", synced.figures(), mounted.figures(), load), nil
+	return fmt.Sprintf("quorum sync: %s; watched ConfigMap: %s; mounted ConfigMap: %s; load average %s",
+		synced.figures(), watched.figures(), mounted.figures(), load), nil
 }
 
 func (b *filesBenchmark) changeOneOfMany(ctx context.Context) (string, error) {
@@ -154,7 +240,15 @@ func (s *suite) scaleSidecars(ctx context.Context, count int) ([]scenario.Sideca
 	return s.SidecarPods(ctx, count)
 }
 
-// keyWriter returns a function that writes the key of a file. Like the updates of the ConfigMap, it uses an open connection.
+func (s *suite) configMapWriter(name string) func(ctx context.Context, value string) error {
+	return func(ctx context.Context, value string) error {
+		return s.Kube.Update(ctx, &corev1.ConfigMap{
+			ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name}, Data: map[string]string{"value": value},
+		})
+	}
+}
+
+// keyWriter returns a function that writes the key of a file. Like the updates of a ConfigMap, it uses an open connection.
 func (s *suite) keyWriter(ctx context.Context, name string) (func(ctx context.Context, value string) error, error) {
 	connection, err := s.Login(ctx)
 	if err != nil {
@@ -187,20 +281,21 @@ type delivery struct {
 
 // measure keeps writing on schedule, also while Pods still lack earlier changes.
 func (d *delivery) measure(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, filesChanges*d.interval+3*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(*filesChanges)*d.interval+3*time.Minute)
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
 
 	d.arrived = make([][]time.Time, len(d.pods))
 	due := make([]chan int, len(d.pods))
 	for i := range d.pods {
-		due[i] = make(chan int, filesChanges) // so that the writer never waits for a Pod
+		due[i] = make(chan int, *filesChanges) // so that the writer never waits for a Pod
 		group.Go(func() error { return d.follow(ctx, i, due[i]) })
 	}
 
 	var err error
-	for change := 1; change <= filesChanges && err == nil; change++ {
-		time.Sleep(d.interval)
+	start := time.Now()
+	for change := 1; change <= *filesChanges && err == nil; change++ {
+		time.Sleep(time.Until(start.Add(time.Duration(change) * d.interval)))
 		for _, each := range due {
 			each <- change
 		}
