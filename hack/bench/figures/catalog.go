@@ -22,15 +22,17 @@ var (
 	withConsumers = ours("ours", "Kafka consumers")
 	tablesSystem  = ours("ours-tables", "Tables")
 
-	etcd      = column{system: "etcd", title: "etcd"}
-	nats      = column{system: "nats", title: "NATS"}
-	hashicorp = column{system: "hashicorp", title: "hashicorp/raft"}
+	etcd       = column{system: "etcd", title: "etcd"}
+	nats       = column{system: "nats", title: "NATS"}
+	hashicorp  = column{system: "hashicorp", title: "hashicorp/raft"}
+	kafka      = column{system: "kafka", title: "Kafka"}
+	kafkaFlush = column{system: "kafka-flush", title: "Kafka, flushing"}
 	// floor does the least that any replicated log must do, so it is a limit and not a peer.
 	floor = column{system: "floor", title: "This machine's limit"}
 
-	writerColumns = []column{withFranzGo, etcd, nats, hashicorp, floor}
+	writerColumns = []column{withFranzGo, kafka, kafkaFlush, etcd, nats, hashicorp, floor}
 	fanoutColumns = []column{tablesSystem, withConsumers, etcd, nats}
-	gapColumns    = []column{tablesSystem, withFranzGo, etcd, nats}
+	gapColumns    = []column{tablesSystem, withFranzGo, kafka, kafkaFlush, etcd, nats}
 	tableColumns  = []column{withTables, etcd}
 )
 
@@ -96,6 +98,7 @@ var (
 	throughput = figure(writerColumns, "writers=256", "values/s", "Writes per second with 256 writers").asRate()
 	start      = figure(tableColumns, "start=1000", "first-ms", "Time until 1,000 new readers are current, s").inThousands()
 
+	stopped = figure(gapColumns, "gap=stop", "gap-ms", "Write pause when the leader stops gracefully, ms")
 	killed  = figure(gapColumns, "gap=kill", "gap-ms", "Write pause when the leader's process crashes, ms")
 	dropped = figure(gapColumns, "gap=dropped", "gap-ms", "Write pause when the leader's machine dies, ms")
 	frozen  = figure(gapColumns, "gap=silent", "gap-ms", "Write pause when the leader's process hangs, ms")
@@ -160,6 +163,7 @@ var tables = []table{
 		throughput,
 		figure(writerColumns, "writers=256", "p99-ms", "Write latency with 256 writers, p99, ms"),
 		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
+		figure(writerColumns, "writers=256", "leader-MiB", "Leader's memory with 256 writers, MiB"),
 	}},
 	{name: "keys", rows: []row{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
@@ -196,7 +200,7 @@ var tables = []table{
 		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
 	}},
 	{name: "pauses", rows: []row{
-		killed, dropped, frozen,
+		stopped, killed, dropped, frozen,
 		figure(gapColumns, "gap=silent1s", "gap-ms", "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
 		figure(gapColumns, "gap=silent-overhead", "gap-ms", "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
 	}},
@@ -220,17 +224,21 @@ var tables = []table{
 	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
 }
 
-// highlight is a row of the README, with one of our clients beside etcd and NATS.
+// highlight is a row of the README, with one of our clients beside Kafka, etcd and NATS.
 type highlight struct {
 	row  row
 	ours column
 }
 
 // highlights must include the figure in which a peer is furthest ahead, and each needs three rounds. A test checks both.
+// A row with Kafka has the client that Kafka gets too.
 var highlights = []highlight{
-	{row: killed, ours: tablesSystem},
+	{row: stopped, ours: withFranzGo},
+	{row: killed, ours: withFranzGo},
+	{row: frozen, ours: withFranzGo},
+	{row: frozen, ours: tablesSystem},
 	{row: throughput, ours: withFranzGo},
-	{row: delivery(100), ours: tablesSystem},
+	{row: delivery(1000), ours: tablesSystem},
 	{row: idleClients(1000), ours: tablesSystem},
 }
 

@@ -8,7 +8,8 @@ import (
 // The turns of `make bench-files`.
 var (
 	sidecars  = turn{scenario: "files=pods", system: "ours"}
-	configMap = turn{scenario: "files=pods", system: "configmap"}
+	watched   = turn{scenario: "files=pods", system: "configmap-watch"}
+	mounted   = turn{scenario: "files=pods", system: "configmap"}
 	manyFiles = turn{scenario: "files=many", system: "ours"}
 )
 
@@ -30,18 +31,23 @@ func (r *results) filesBlocks() map[string]string {
 		fmt.Sprintf("%s changes to %s Pods", count(sidecars, "changes"), count(sidecars, "pods")),
 		"Until all have it, median", "Maximum", "From the first Pod to the last, median", "Maximum",
 	}
-	table := markdown(head, [][]string{line("Sidecar", sidecars), line("Mounted ConfigMap", configMap)}, 1)
+	lines := [][]string{line("`quorum sync`", sidecars)}
+	headline := fmt.Sprintf("A write [reaches the files of %s Pods](docs/benchmarks.md#how-soon-does-a-change-reach-a-pods-files) in %s.",
+		count(sidecars, "pods"), took(sidecars, "median-ms"))
+	// A mounted ConfigMap is the slowest alternative, so it appears only beside the fastest.
+	if r.rounds[watched] > 0 {
+		lines = append(lines, line("A sidecar that watches a ConfigMap", watched), line("A mounted ConfigMap", mounted))
+		headline += fmt.Sprintf(" A sidecar that watches a ConfigMap takes %s, and a mounted ConfigMap %s.",
+			took(watched, "median-ms"), took(mounted, "median-ms"))
+	}
 	machine := strings.TrimSpace(r.describe(setup.machine))
 
 	return map[string]string{
 		"files": fmt.Sprintf("%s\n%s The load average was %s, including the cluster's own processes.\n",
-			table, machine, r.format(sidecars, "load", number)),
+			markdown(head, lines, 1), machine, r.format(sidecars, "load", number)),
 		"files-many": fmt.Sprintf("Among 10,000 files of 1 KiB, a change of one reaches a Pod in %s (median), and in at most %s. "+
 			"The sidecar's peak memory is %s MiB.\n", took(manyFiles, "median-ms"), took(manyFiles, "max-ms"), count(manyFiles, "peak-MiB")),
-		"files-headline": fmt.Sprintf("**A write to the quorum reaches the files of %s Pods in %s. Through a mounted ConfigMap it takes %s,** "+
-			"and the Pods disagree for %s of that ([medians](docs/benchmarks.md#how-soon-does-a-change-reach-a-pods-files)).\n"+
-			"Fetching a commit from Git comes on top of both, and depends on how often you poll.\n",
-			count(sidecars, "pods"), took(sidecars, "median-ms"), took(configMap, "median-ms"), took(configMap, "spread-median-ms")),
+		"files-headline": headline + "\n",
 	}
 }
 

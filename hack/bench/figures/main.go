@@ -1,7 +1,7 @@
 // Figures writes the tables and plots of the benchmarks' pages and the README from the files in hack/bench/results: `make figures`.
 //
-// results.go reads those files. catalog.go chooses the figures and names them, tables.go, files.go and plots.go format them, and
-// main.go puts them between the markers of the pages.
+// results.go reads those files. catalog.go chooses the figures and names them, tables.go, highlights.go, files.go and plots.go
+// format them, and main.go puts them between the markers of the pages.
 package main
 
 import (

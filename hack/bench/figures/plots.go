@@ -201,7 +201,7 @@ func drawPauses(p *plot.Plot, r *results) error {
 	events := []row{frozen, dropped, killed} // from the bottom up
 	p.NominalY("Process hangs", "Machine dies", "Process crashes")
 	drawn := false
-	for i, c := range gapColumns {
+	for i, c := range []column{tablesSystem, withFranzGo, etcd, nats} {
 		var points plotter.XYs
 		for y, event := range events {
 			value, _ := r.median(event, c.system)

@@ -21,8 +21,7 @@ func (p published) blocks() map[string]string {
 // blocks returns those of `make bench-release`.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
-		"setup":      r.describe(setup.machine) + r.describe(setup.versions),
-		"machine":    r.describe(setup.machine),
+		"setup":      r.describe(setup.machine) + r.describe(setup.versions) + r.describe(setup.kafka),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
 	}
@@ -72,21 +71,35 @@ func (s setup) versions() string {
 		s["etcd"], s["nats"], s["hashicorp-raft"], s["franz-go"], s["go"])
 }
 
+func (s setup) kafka() string {
+	if s["kafka"] == "" {
+		return ""
+	}
+	return fmt.Sprintf("Apache Kafka %s ran on Java %s.\n", s["kafka"], s["java"])
+}
+
 const (
 	notMeasured   = "–"
 	saturatedMark = "†" // docs/benchmarks.md explains it
 )
 
+// cell returns the median of the rounds, and their range.
 func (r *results) cell(of row, c column) string {
+	var spread string
+	if rounds := r.sorted(of, c.system); len(rounds) > 1 {
+		spread = fmt.Sprintf(" (%s–%s)", number(rounds[0]), number(rounds[len(rounds)-1]))
+	}
+	return r.medianWith(of, c, spread)
+}
+
+// medianWith returns the median, then the suffix, and then any warning about the rounds.
+func (r *results) medianWith(of row, c column, suffix string) string {
 	t := turn{scenario: of.scenario, system: c.system}
 	value, measured := r.median(of, c.system)
 	if !measured {
 		return cmp.Or(r.failures[t], notMeasured)
 	}
-	text := number(value)
-	if rounds := r.sorted(of, c.system); len(rounds) > 1 {
-		text += fmt.Sprintf(" (%s–%s)", number(rounds[0]), number(rounds[len(rounds)-1]))
-	}
+	text := number(value) + suffix
 	if strings.HasPrefix(of.scenario, "fanout=") && strings.HasSuffix(of.unit, "-ms") && r.saturates(t) {
 		text += " " + saturatedMark
 	}
@@ -116,18 +129,6 @@ func (r *results) table(t table) string {
 		}
 	}
 	return markdown(r.withVersion(append(head, "Rounds"), "Version"), lines, 1)
-}
-
-func (r *results) highlights() string {
-	var lines [][]string
-	for _, h := range highlights {
-		if text := r.cell(h.row, h.ours); text != notMeasured {
-			line := []string{h.row.label, h.ours.client, text, r.cell(h.row, etcd), r.cell(h.row, nats)}
-			lines = append(lines, r.withVersion(line, r.version(h.row)))
-		}
-	}
-	head := []string{"Measurement", "Client", "quorum", "etcd", "NATS"}
-	return markdown(r.withVersion(head, "Version"), lines, 2)
 }
 
 // deficit is a figure in which a peer is better.

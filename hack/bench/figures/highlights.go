@@ -1,0 +1,52 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+// levelMark follows a peer's figure if the range of its rounds overlaps ours. The README explains it.
+const levelMark = "≈"
+
+// highlights returns the README's table, and the machine of its rows. It leaves the ranges to
+// docs/benchmarks.md.
+func (r *results) highlights() string {
+	shown := *r
+	shown.setups = map[string]setup{}
+	for _, h := range highlights {
+		if s, measured := r.setups[h.row.scenario]; measured {
+			shown.setups[h.row.scenario] = s
+		}
+	}
+
+	var lines [][]string
+	for _, h := range highlights {
+		if text := r.medianWith(h.row, h.ours, ""); text != notMeasured {
+			line := []string{h.row.label, h.ours.client, text, r.kafkaCell(h), r.peerCell(h, etcd), r.peerCell(h, nats)}
+			lines = append(lines, shown.withVersion(line, r.version(h.row)))
+		}
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+
+	head := []string{"Measurement", "Our client", "quorum", kafka.title, etcd.title, nats.title}
+	return markdown(shown.withVersion(head, "Version"), lines, 2) + "\n" + shown.describe(setup.machine)
+}
+
+func (r *results) peerCell(h highlight, peer column) string {
+	if r.overlap(h.row, h.ours, peer) {
+		return r.medianWith(h.row, peer, " "+levelMark)
+	}
+	return r.medianWith(h.row, peer, "")
+}
+
+// kafkaCell has Kafka's figure with its defaults. For writes, it adds that with a flush for each, as
+// in the other systems.
+func (r *results) kafkaCell(h highlight) string {
+	text, flushing := r.peerCell(h, kafka), r.peerCell(h, kafkaFlush)
+	if strings.HasPrefix(h.row.scenario, "writers=") && flushing != notMeasured {
+		return fmt.Sprintf("%s (flushing: %s)", text, flushing)
+	}
+	return text
+}
