@@ -48,5 +48,10 @@ func newRoot(c *cluster, env *remote.Env) *cobra.Command {
 	c.bind(root.PersistentFlags())
 	root.AddCommand(newStatus(c), newExplain(c), newRestart(c), newReport(c), newAdopt(c), remote.Version(env))
 	root.AddCommand(remote.ByName(env, c.locate)...)
+
+	remote.GroupCommands(root, "Inspect a quorum", "status", "explain", "describe", "trace", "report")
+	remote.GroupCommands(root, "Administer a quorum", "restart", "handoff", "voter", "adopt")
+	remote.GroupCommands(root, "Read and write keys", "get", "list", "watch", "put", "delete", "append", "read")
+	remote.GroupCommands(root, "Deliver files", "apply", "sync")
 	return root
 }

@@ -68,6 +68,14 @@ func TestExamplesAreForThePlugin(t *testing.T) {
 	look(newRoot(&cluster{}, &remote.Env{}))
 }
 
+func TestHelpListsEveryCommandUnderATask(t *testing.T) {
+	for _, cmd := range newRoot(&cluster{}, &remote.Env{}).Commands() {
+		if cmd.Name() != "version" && cmd.GroupID == "" {
+			t.Errorf("kubectl quorum %s is in no group: add it to one in newRoot", cmd.Name())
+		}
+	}
+}
+
 // The test's server truncates a log like the kubelet, which sends the first limitBytes of the
 // requested lines.
 func TestReportKeepsTheNewestLines(t *testing.T) {

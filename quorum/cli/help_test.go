@@ -30,6 +30,14 @@ func TestReference(t *testing.T) {
 	}
 }
 
+func TestHelpListsEveryCommandUnderATask(t *testing.T) {
+	for _, cmd := range newRoot(&Env{}).Commands() {
+		if cmd.Name() != "version" && cmd.GroupID == "" {
+			t.Errorf("quorum %s is in no group: add it to one in newRoot", cmd.Name())
+		}
+	}
+}
+
 func TestHelpFitsANarrowTerminal(t *testing.T) {
 	for cmd := range program.Leaves(newRoot(&Env{})) {
 		text := program.Wrap(cmd.Long, 60)

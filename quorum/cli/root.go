@@ -34,10 +34,14 @@ func Run(ctx context.Context, env Env) int {
 func newRoot(e *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "quorum",
-		Short: "A replicated metadata log: KRaft, Kafka's pull-based Raft",
-		Long: `Run and administer a quorum: a small replicated log for consistent data.
+		Short: "Run and use a KRaft quorum: a small, replicated key-value store",
+		Long: `Run and use a quorum: a small, replicated key-value store that many programs follow.
 
-Kafka clients can append to the log and read it, and Kafka's quorum tools can describe it.
+Its members speak KRaft, Kafka's variant of Raft. They pull the log from their leader,
+and a leader hands off with EndQuorumEpoch before it stops. Kafka clients can write
+and read the keys, but a quorum is not a Kafka cluster or its controllers.
+
+On Kubernetes, kraft-operator runs the members, and "kubectl quorum" reaches them by name.
 
 For shell completion, see "quorum completion --help".`,
 		Example: `  quorum dev --port-base 9092                                 # a whole quorum on loopback, to try things out
@@ -58,6 +62,12 @@ For shell completion, see "quorum completion --help".`,
 	root.AddCommand(newDev(e), newRun(e), newBackup(e), newRestore(e), program.NewVersion(e))
 	root.AddCommand(remote.Commands(e)...)
 	root.AddCommand(offline.Commands(e)...)
+
+	program.GroupCommands(root, "Read and write keys", "get", "list", "watch", "put", "delete", "append", "read")
+	program.GroupCommands(root, "Deliver files", "apply", "sync")
+	program.GroupCommands(root, "Set up and run members", "dev", "run", "format", "random-uuid", "certificate")
+	program.GroupCommands(root, "Administer a running quorum", "describe", "handoff", "voter", "trace")
+	program.GroupCommands(root, "Back up and repair", "backup", "restore", "recover", "verify", "dump")
 	return root
 }
 

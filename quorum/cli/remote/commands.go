@@ -32,6 +32,11 @@ func Version(e *Env) *cobra.Command {
 	return cmd
 }
 
+// GroupCommands lists the named commands under a title in the help of another program.
+func GroupCommands(root *cobra.Command, title string, names ...string) {
+	program.GroupCommands(root, title, names...)
+}
+
 // JSONFlag adds -o to a command of another program. The function that it returns reports whether JSON
 // was requested.
 func JSONFlag(cmd *cobra.Command) func() bool { return program.JSONFlag(cmd) }

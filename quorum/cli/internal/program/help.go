@@ -14,6 +14,19 @@ import (
 	"golang.org/x/term"
 )
 
+// GroupCommands lists the named commands of root under a title in its help. Titles appear in the
+// order of the calls.
+func GroupCommands(root *cobra.Command, title string, names ...string) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, name := range names {
+		i := slices.IndexFunc(root.Commands(), func(cmd *cobra.Command) bool { return cmd.Name() == name })
+		if i < 0 {
+			panic(fmt.Sprintf("the group %q names the command %q, which %s does not have", title, name, root.Name()))
+		}
+		root.Commands()[i].GroupID = title
+	}
+}
+
 // fitHelp wraps --help to the width of the terminal. Output to a pipe or file is left as it is.
 func fitHelp(root *cobra.Command, out io.Writer) {
 	f, ok := unprotected(out).(*os.File)
@@ -71,6 +84,7 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. The examples at 1
 To complete commands and flags with the Tab key, add
 ` + "`source <(quorum completion bash)`" + ` to your shell's startup file. There are also scripts for zsh, fish and powershell.
 
+` + commandIndex(root) + `
 ## Exit codes
 
 | Code | Meaning |
@@ -105,6 +119,26 @@ A flag overrides its variable. ` + "`kubectl quorum`" + ` ignores them, and ` + 
 * No command prints colors. Only ` + "`delete --prefix`" + ` may ask a question, and only if standard input, output and error are all terminals.
 `)
 	writeCommands(&b, slices.Collect(Leaves(root)))
+	return b.String()
+}
+
+// commandIndex returns a table with the groups of root's help, and links to their commands' sections.
+func commandIndex(root *cobra.Command) string {
+	var b strings.Builder
+	b.WriteString("| Task | Commands |\n|---|---|\n")
+	for _, group := range root.Groups() {
+		var links []string
+		for _, cmd := range root.Commands() {
+			if cmd.GroupID != group.ID {
+				continue
+			}
+			for leaf := range Leaves(cmd) {
+				name := strings.TrimPrefix(leaf.CommandPath(), root.Name()+" ")
+				links = append(links, fmt.Sprintf("[`%s`](#%s)", name, strings.ReplaceAll(leaf.CommandPath(), " ", "-")))
+			}
+		}
+		fmt.Fprintf(&b, "| %s | %s |\n", group.ID, strings.Join(links, ", "))
+	}
 	return b.String()
 }
 
