@@ -48,7 +48,7 @@ demo: ## Run the demo: on real Pods with Docker or root, else on simulated ones;
 	@hack/demo/run
 
 .PHONY: demo-down
-demo-down: ## Remove the demo's cluster, data and images
+demo-down: ## Remove the demo's cluster and data
 	@hack/demo/down
 
 ##@ Build

@@ -4,57 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
-	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
-
-// failing stands for kind and Docker. It exits with $CODE if its command line contains $FAIL.
-const failing = `case "${0##*/} $*" in *"$FAIL"*) exit "$CODE";; esac`
-
-// runOnKind runs the demo's script in a tree of its own, in which every other program is a line of shell.
-func runOnKind(t *testing.T, variables ...string) (string, error) {
-	t.Helper()
-	need.Uncached()
-	files := map[string]string{
-		"bin/docker":              failing,
-		"bin/kind":                failing,
-		"bin/uname":               "echo Linux",
-		"bin/make":                "mkdir -p dist/arch; touch dist/arch/manager dist/arch/quorum",
-		"bin/go":                  `echo arch; mkdir -p dist/demo; printf '#!/bin/sh\necho "ran $1"' >dist/demo/demo; chmod +x dist/demo/demo`,
-		"hack/tools/built":        "echo bin/kind",
-		"hack/tools/goflags":      "",
-		"hack/localkube/programs": "echo bin",
-	}
-	for name, line := range files {
-		files[name] = "#!/bin/sh\n" + line + "\n"
-	}
-	for _, name := range []string{"run", "down", "env"} {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files["hack/demo/"+name] = string(text)
-	}
-
-	root := t.TempDir()
-	for name, text := range files {
-		path := filepath.Join(root, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755)); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	script := exec.CommandContext(t.Context(), filepath.Join(root, "hack/demo/run"))
-	script.Env = append([]string{"PATH=" + filepath.Join(root, "bin") + ":" + os.Getenv("PATH"), "HOME=" + root}, variables...)
-	out, err := script.CombinedOutput()
-	return string(out), err
-}
 
 func TestTheDemoSimulatesPodsIfNoQuorumStartsOnKind(t *testing.T) {
 	const program = "dist/demo/demo --kubeconfig"
@@ -74,7 +29,7 @@ func TestTheDemoSimulatesPodsIfNoQuorumStartsOnKind(t *testing.T) {
 		"the user chose kind":            {fail: "kind load", code: "1", asked: "kind"},
 		"and no quorum forms on it then": {fail: program, code: "3", asked: "kind"},
 	} {
-		out, err := runOnKind(t, "FAIL="+c.fail, "CODE="+c.code, "CLUSTER="+c.asked)
+		out, err := newKindMachine(t).run("run", "FAIL="+c.fail, "CODE="+c.code, "CLUSTER="+c.asked)
 		simulates := strings.Contains(out, "continuing with simulated Pods") && strings.Contains(out, "ran --embedded")
 		if simulates != c.simulates || (err == nil) != c.passes {
 			t.Errorf("%s: got %v, want it to simulate the Pods: %t, and to pass: %t\n%s", name, err, c.simulates, c.passes, out)

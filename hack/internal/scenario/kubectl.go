@@ -86,7 +86,8 @@ func (r *Run) Diagnose(ctx context.Context) {
 		{"get", "events", "-n", r.Namespace, "--sort-by=.lastTimestamp"},
 	}
 	ofRealPods := [][]string{
-		{"get", "pods,events", "-n", OperatorNamespace},
+		{"get", "pods", "--all-namespaces"}, // the cause may be the cluster's own proxy, DNS or volume provisioner
+		{"get", "events", "-n", OperatorNamespace},
 		{"logs", "-n", OperatorNamespace, "deployment/" + operatorDeployment, "--tail=80"},
 		{"logs", "-n", r.Namespace, "-l", v1alpha1.LabelQuorum, "--tail=25", "--prefix", "--ignore-errors"},
 		{"logs", "-n", r.Namespace, "-l", v1alpha1.LabelQuorum, "--tail=25", "--prefix", "--ignore-errors", "--previous"},
