@@ -68,6 +68,11 @@ var story = []step{
 	{"check the readers", (*demo).checkReaders},
 }
 
+// legend stands below the table of the steps.
+const legend = `LONGEST GAP is the longest time without an acknowledged write, for a client that retries sooner than Kafka clients do by default.
+READERS SERVED BY shows voters after the update, as intended: Kafka consumers avoid a restarted observer for a minute, in case they
+still have its old address.`
+
 // demo is one run of the story.
 type demo struct {
 	*scenario.Run
@@ -106,7 +111,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 	}
-	d.Printf("the readers avoid an observer for a minute after its restart, and read at another member meanwhile")
 	if err := d.Summary("demo"); err != nil {
 		return err
 	}
@@ -122,6 +126,7 @@ func newDemo(o scenario.Options) (*demo, error) {
 	d := &demo{Run: r}
 	d.Eager = true
 	d.ReadAt = d.readers.source
+	d.Legend = legend
 	return d, nil
 }
 

@@ -71,10 +71,16 @@ func (r *readers) source() string {
 	defer r.mu.Unlock()
 	observers, voters := r.byPool[v1alpha1.PoolObservers], r.byPool[v1alpha1.PoolVoters]
 	clear(r.byPool)
-	if observers+voters == 0 {
-		return "-"
+
+	switch {
+	case observers > 0 && voters > 0:
+		return "observers, voters"
+	case observers > 0:
+		return "observers"
+	case voters > 0:
+		return "voters"
 	}
-	return fmt.Sprintf("%d %%", 100*observers/(observers+voters))
+	return "-"
 }
 
 // missing describes the first acknowledged offset that a reader has not received, or returns "".

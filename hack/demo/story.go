@@ -70,7 +70,8 @@ func (d *demo) scale(ctx context.Context) (string, error) {
 			return "", err
 		}
 		var now map[string]*corev1.Pod
-		err := d.Wait(ctx, time.Minute, func(ctx context.Context) (string, error) {
+		// kind starts a Pod to create the new observer's volume, which can take a minute on a busy node.
+		err := d.Wait(ctx, 3*time.Minute, func(ctx context.Context) (string, error) {
 			mq, err := d.Quorum(ctx)
 			if err != nil {
 				return "", err
@@ -213,7 +214,7 @@ func (d *demo) deleteLeader(ctx context.Context) (string, error) {
 	if epochNow != epoch+1 {
 		return "", fmt.Errorf("deleting the leader caused %d elections, epoch %d to %d; a handoff causes one", epochNow-epoch, epoch, epochNow)
 	}
-	return fmt.Sprintf("%s handed over to %s, epoch %d → %d; gap %d ms", pod.Name, now.Name, epoch, epochNow, d.Load.LongestGap().Milliseconds()), nil
+	return fmt.Sprintf("%s handed off to %s, epoch %d → %d; gap %d ms", pod.Name, now.Name, epoch, epochNow, d.Load.LongestGap().Milliseconds()), nil
 }
 
 // kill sends SIGKILL to the leader's process. The kubelet restarts it in the same Pod.

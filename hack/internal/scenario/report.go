@@ -11,7 +11,7 @@ type Row struct {
 	Name   string
 	Took   time.Duration
 	Gap    time.Duration // the longest time without an acknowledged append; 0 before the client started
-	ReadAt string        // the share of records that observers served to the readers
+	ReadAt string        // which members served the readers
 	Result string
 }
 
@@ -19,7 +19,7 @@ type Row struct {
 func (r *Run) Summary(title string) error {
 	r.Printf("== all %d steps, %s", len(r.Rows), Seconds(time.Since(r.started)))
 	w := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nSTEP\tTOOK\tLONGEST GAP\tREAD AT OBSERVERS\tSEEN")
+	fmt.Fprintln(w, "\nSTEP\tTOOK\tLONGEST GAP\tREADERS SERVED BY\tSEEN")
 	for _, row := range r.Rows {
 		gap := "-"
 		if row.Gap > 0 {
@@ -30,6 +30,13 @@ func (r *Run) Summary(title string) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	if r.Legend != "" {
+		fmt.Fprintf(r.Out, "\n%s\n", r.Legend)
+	}
+	for _, handoff := range r.Handoffs {
+		fmt.Fprintf(r.Out, "\nIn the rolling update, %s.\n", handoff)
+	}
+
 	v, outcome := r.Verdict, "passed"
 	var err error
 	if !v.Good() || r.RollElections != r.Rolls {

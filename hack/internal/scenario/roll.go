@@ -68,31 +68,36 @@ func (r *Run) Roll(ctx context.Context, patch string, updated func(*corev1.Pod) 
 		return "", fmt.Errorf("the rollout caused %d elections, epoch %d to %d; a handoff causes one", elections, before.Status.Leader.Epoch,
 			after.Status.Leader.Epoch)
 	}
-	result := fmt.Sprintf("%d members replaced, one election: epoch %d → %d; longest gap of the client %d ms",
-		len(old), before.Status.Leader.Epoch, after.Status.Leader.Epoch, gap.Milliseconds())
-	handoff, err := handoffTo(after.Status.Leader, after.Status.Rollout)
+	handoff, err := describeHandoff(r.Name, after.Status.Leader, after.Status.Rollout)
 	if err != nil {
 		return "", err
 	}
-	return result + handoff, r.Appending(ctx)
+
+	r.Printf("   %s", handoff)
+	result := fmt.Sprintf("%d members replaced, one election: epoch %d → %d; longest gap of the client %d ms",
+		len(old), before.Status.Leader.Epoch, after.Status.Leader.Epoch, gap.Milliseconds())
+	r.Handoffs = append(r.Handoffs, handoff)
+	return result, r.Appending(ctx)
 }
 
-// handoffTo checks that the last handoff led to this leader, and returns the end of the step's
-// summary. The old leader only names a successor: another voter may win the election.
-func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string, error) {
+// describeHandoff checks that the last handoff of the named quorum led to this leader, and describes
+// it. The old leader only names a successor: another voter may win the election.
+func describeHandoff(quorum string, leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string, error) {
 	if r == nil || r.LastHandoff == nil {
 		return "", errors.New("status.rollout.lastHandoff is absent after a roll")
 	}
-	h, words := r.LastHandoff, ""
+	h := r.LastHandoff
 	named := h.To == leader.NodeID
 	if h.ToEpoch != leader.Epoch || named != (h.Outcome == v1alpha1.HandoffSucceeded) {
 		return "", fmt.Errorf("status.rollout.lastHandoff describes another handoff: %+v", *h)
 	}
-	if h.WriteGap != nil {
-		words = fmt.Sprintf("; the members measured a write pause of %d ms", h.WriteGap.Milliseconds())
-	}
+
+	text := fmt.Sprintf("%s-%d handed off to %s-%d with EndQuorumEpoch", quorum, h.From, quorum, h.To)
 	if !named {
-		words += fmt.Sprintf("; voter %d was named and voter %d won", h.To, leader.NodeID)
+		text += fmt.Sprintf(", but %s-%d won the election", quorum, leader.NodeID)
 	}
-	return words, nil
+	if h.WriteGap != nil {
+		text += fmt.Sprintf(", and the quorum paused writes for %d ms", h.WriteGap.Milliseconds())
+	}
+	return text, nil
 }

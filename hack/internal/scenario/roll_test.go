@@ -2,6 +2,9 @@ package scenario
 
 import (
 	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
@@ -19,8 +22,26 @@ func TestAnyVoterMayWinAHandoff(t *testing.T) {
 		"it is an earlier one":  {&v1alpha1.HandoffStatus{To: 1, ToEpoch: 4, Outcome: v1alpha1.HandoffSucceeded}, false},
 		"there was none at all": {nil, false},
 	} {
-		if _, err := handoffTo(leader, &v1alpha1.RolloutStatus{LastHandoff: c.handoff}); (err == nil) != c.good {
+		if _, err := describeHandoff("orders", leader, &v1alpha1.RolloutStatus{LastHandoff: c.handoff}); (err == nil) != c.good {
 			t.Errorf("%s: got %v, want it to pass: %t", name, err, c.good)
+		}
+	}
+}
+
+func TestAHandoffIsDescribedWithItsRequestAndItsPause(t *testing.T) {
+	leader := &v1alpha1.LeaderStatus{NodeID: 1, Epoch: 5}
+	gap := &metav1.Duration{Duration: 47200 * time.Microsecond}
+	for want, handoff := range map[string]v1alpha1.HandoffStatus{
+		"orders-0 handed off to orders-1 with EndQuorumEpoch, and the quorum paused writes for 47 ms": {
+			To: 1, ToEpoch: 5, Outcome: v1alpha1.HandoffSucceeded, WriteGap: gap,
+		},
+		"orders-0 handed off to orders-2 with EndQuorumEpoch, but orders-1 won the election": {
+			To: 2, ToEpoch: 5, Outcome: v1alpha1.HandoffFailed,
+		},
+	} {
+		got, err := describeHandoff("orders", leader, &v1alpha1.RolloutStatus{LastHandoff: &handoff})
+		if got != want || err != nil {
+			t.Errorf("got %q and %v, want %q", got, err, want)
 		}
 	}
 }

@@ -37,7 +37,7 @@ type Run struct {
 	Kube   client.Client
 	Load   *load.Load
 	Eager  bool          // the load retries sooner than the manual recommends, because a handoff is shorter than its delay
-	ReadAt func() string // the share of records that observers have served since the last call
+	ReadAt func() string // which members have served the readers since the last call
 	Files  SidecarPod
 
 	Name      string            // of the MetadataQuorum
@@ -49,6 +49,8 @@ type Run struct {
 	Voters, Observers int32
 	Rolls             int
 	RollElections     int
+	Handoffs          []string // one sentence for each roll
+	Legend            string   // explains the table's columns
 	LongestRollGap    time.Duration
 	Verdict           load.Verdict
 
