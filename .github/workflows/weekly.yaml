@@ -15,6 +15,7 @@ jobs:
         - {phases: sim-nightly fuzz, root: false}
         - {phases: histories operators tenants, root: false}
         - {phases: newcomer, root: false}
+        - {phases: demo-kind, root: false} # on the runner's Docker
         - {phases: tools, root: false}
         - {phases: vulncheck, root: false}
         - {phases: interop-versions, root: false}
