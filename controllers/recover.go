@@ -19,9 +19,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// +kubebuilder:rbac:groups=kraft-operator.io,resources=quorumrecoveries,verbs=list
-// +kubebuilder:rbac:groups=kraft-operator.io,resources=quorumrecoveries/status,verbs=update
-
 // survivorsOf returns the log end of each member that responded.
 func survivorsOf(answers []*status.Member) []plan.Survivor {
 	var all []plan.Survivor

@@ -20,8 +20,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;watch;create;patch;delete
-
 // routeVersions are the API versions of TCPRoute and TLSRoute, newest first. The operator probes them,
 // because the RESTMapper does not notice when the Gateway API is installed or upgraded later.
 var routeVersions = []string{"v1", "v1alpha3", "v1alpha2"}

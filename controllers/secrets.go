@@ -19,10 +19,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// The operator reads Secrets by name and never lists or watches them. So it holds only the Secrets of
-// its quorums in memory, and it can start without this permission.
-// +kubebuilder:rbac:groups="",resources=secrets,verbs=get;create;update;delete
-
 // cachedSecrets holds a quorum's Secrets as they were last read. Like the informer cache, it is never
 // the basis of a write.
 type cachedSecrets struct {
