@@ -23,6 +23,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -94,9 +96,9 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.UnsealIdentity:
 		return r.writeSeal(ctx, mq, a.UID, a.ResourceVersion, "null")
 	case plan.DeleteIdentity:
-		return r.deleteUnchanged(ctx, identityOf(mq), a.UID, a.ResourceVersion)
+		return r.deleteUnchanged(ctx, kube.IdentityRef(mq), a.UID, a.ResourceVersion)
 	case plan.RecordBaseline:
-		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.EncodeBaseline(a.Baseline))
+		return r.annotate(ctx, kube.IdentityRef(mq), a.UID, v1alpha1.AnnotationFound, resources.EncodeBaseline(a.Baseline))
 	case plan.RecordReplacement:
 		return r.recordReplacement(ctx, mq, a)
 	case plan.CreateShared:
@@ -116,7 +118,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.DeleteExternal:
 		return r.delete(ctx, s.outside.live[objectName{a.Kind, a.Name}], a.UID)
 	case plan.PublishAddresses:
-		return client.IgnoreNotFound(r.annotate(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.AnnotationExternalAddresses, s.obs.External.Addresses))
+		return client.IgnoreNotFound(r.annotate(ctx, kube.PodRef(mq, a.Pod), a.UID, v1alpha1.AnnotationExternalAddresses, s.obs.External.Addresses))
 	case plan.WriteSecrets:
 		return r.writeSecrets(ctx, s)
 	case plan.RetainSecret:
@@ -165,7 +167,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if err := r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationFormatted, string(a.UID)); err != nil {
 			return err
 		}
-		r.event(mq, claimOf(mq, a.Claim), corev1.EventTypeNormal, eventClaimFormatted, actionFormat, "PVC %s is formatted as a voter's disk", a.Claim)
+		r.event(mq, claimOf(mq, a.Claim), corev1.EventTypeNormal, event.ReasonClaimFormatted, event.ActionFormat, "PVC %s is formatted as a voter's disk", a.Claim)
 		return nil
 
 	case plan.MarkRecovery:
@@ -199,7 +201,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		r.announceStop(s, a.Pod, a.NodeID, "evicted")
 		return nil
 	case plan.DeletePod:
-		if err := r.delete(ctx, podOf(mq, a.Pod), a.UID); err != nil {
+		if err := r.delete(ctx, kube.PodRef(mq, a.Pod), a.UID); err != nil {
 			return err
 		}
 		r.announceStop(s, a.Pod, a.NodeID, "deleted")
@@ -222,10 +224,6 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	}
 }
 
-func identityOf(mq *v1alpha1.MetadataQuorum) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: plan.IdentityName(mq.Name)}}
-}
-
 func claimOf(mq *v1alpha1.MetadataQuorum, name string) *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
 }
@@ -245,10 +243,6 @@ func objectOf(mq *v1alpha1.MetadataQuorum, kind plan.Kind, name string) client.O
 	}
 }
 
-func podOf(mq *v1alpha1.MetadataQuorum, name string) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
-}
-
 // resize changes a PVC's requested size. The API server rejects that if the StorageClass does not
 // allow expansion or a quota is exceeded.
 func (r *MetadataQuorumReconciler) resize(ctx context.Context, s *scope, a plan.ResizeClaim) error {
@@ -266,7 +260,7 @@ func (r *MetadataQuorumReconciler) resize(ctx context.Context, s *scope, a plan.
 	case err != nil:
 		return fmt.Errorf("request %s for PVC %s: %w", to, a.Name, err)
 	}
-	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventStorageResized, actionScale, "the request of PVC %s changed from %s to %s", a.Name, from, to)
+	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, event.ReasonStorageResized, event.ActionScale, "the request of PVC %s changed from %s to %s", a.Name, from, to)
 	return nil
 }
 
@@ -275,11 +269,11 @@ func (r *MetadataQuorumReconciler) resize(ctx context.Context, s *scope, a plan.
 func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.RecordReplacement) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%q}}}`,
 		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.EncodeReplacements(a.Replacements))
-	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
+	if err := r.Patch(ctx, kube.IdentityRef(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
 		return fmt.Errorf("record a replacement: %w", err)
 	}
 	last := a.Replacements[len(a.Replacements)-1]
-	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "replacing the disk of %s (directory %s)",
+	r.event(mq, nil, corev1.EventTypeWarning, event.ReasonVoterReplaced, event.ActionScale, "replacing the disk of %s (directory %s)",
 		plan.PodName(mq.Name, last.NodeID), last.DirectoryID)
 	return nil
 }
@@ -411,10 +405,10 @@ func (r *MetadataQuorumReconciler) checkExisting(ctx context.Context, mq *v1alph
 
 // ownershipConflict returns a refusal unless the object belongs to the quorum.
 func ownershipConflict(mq *v1alpha1.MetadataQuorum, kind string, live metav1.Object) error {
-	switch ownership(mq, live) {
-	case ours:
+	switch resources.OwnershipOf(mq, live) {
+	case resources.Ours:
 		return nil
-	case oldOwners:
+	case resources.OldOwners:
 		return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s %s: belongs to a deleted MetadataQuorum of the same "+
 			"name; waiting for the garbage collector", kind, live.GetName())}
 	default:
@@ -554,7 +548,7 @@ func (r *MetadataQuorumReconciler) acceptClaim(ctx context.Context, mq *v1alpha1
 		obj.SetAnnotations(annotations)
 	})
 	if err == nil && a.Formatted {
-		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventRestoredClaimAccepted, actionFormat,
+		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, event.ReasonRestoredClaimAccepted, event.ActionFormat,
 			"restored PVC %s was accepted as the voter's disk", a.Name)
 	}
 	return err
@@ -578,7 +572,7 @@ func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object
 func (r *MetadataQuorumReconciler) deleteFormatPod(ctx context.Context, s *scope, a plan.DeleteFormatPod) error {
 	over := func(p plan.FormatPod) bool { return p.UID == a.UID && p.Phase == corev1.PodSucceeded && !p.Repeats }
 	if slices.ContainsFunc(s.obs.FormatPods, over) {
-		return r.delete(ctx, podOf(s.mq, a.Pod), a.UID, client.GracePeriodSeconds(0))
+		return r.delete(ctx, kube.PodRef(s.mq, a.Pod), a.UID, client.GracePeriodSeconds(0))
 	}
-	return r.delete(ctx, podOf(s.mq, a.Pod), a.UID)
+	return r.delete(ctx, kube.PodRef(s.mq, a.Pod), a.UID)
 }

@@ -13,19 +13,12 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
-)
-
-// Reasons of the events about the backup, and about where a new quorum's data came from.
-const (
-	eventBackupFailing = "BackupFailing"
-	eventEarlierBackup = "EarlierBackupFound"
-	eventRestored      = "Restored"
-	eventStartedEmpty  = "StartedEmpty"
-	eventNotRestored   = "NotRestored"
 )
 
 // backup is the state of one reconcile that concerns spec.backup.
@@ -63,14 +56,14 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 	if pod == nil {
 		return nil
 	}
-	if ownership(s.mq, pod) != ours {
+	if resources.OwnershipOf(s.mq, pod) != resources.Ours {
 		b.blockedBy(s.mq, string(plan.KindPod), pod)
 		b.live = nil
 		fact.Hash = ""
 		return nil
 	}
 	fact.Pod = &plan.BackupPod{
-		UID: pod.UID, Hash: pod.Annotations[resources.AnnotationHash], Deadline: timeOf(pod.DeletionTimestamp),
+		UID: pod.UID, Hash: pod.Annotations[resources.AnnotationHash], Deadline: kube.TimeOf(pod.DeletionTimestamp),
 		Ended:   pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded,
 		Created: pod.CreationTimestamp.Time, NoCredentials: errorCode(pod) == status.NoCredentials,
 	}
@@ -87,7 +80,7 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 
 // blockedBy notes another owner's object that has the backup's name. That of a deleted quorum is no problem: it goes away.
 func (b *backup) blockedBy(mq *v1alpha1.MetadataQuorum, kind string, foreign metav1.Object) {
-	if ownership(mq, foreign) == oldOwners {
+	if resources.OwnershipOf(mq, foreign) == resources.OldOwners {
 		b.waitsFor = fmt.Sprintf("the garbage collector to delete the previous quorum's %s %s", kind, foreign.GetName())
 		return
 	}
@@ -164,7 +157,7 @@ func (b *backup) whyNotRunning() string {
 // exitMessage returns the last termination message without its error code.
 func exitMessage(pod *corev1.Pod) string {
 	_, message := splitErrorCode(terminationMessage(pod))
-	return shortNote(resources.HideCredentials(message))
+	return printable.Note(resources.HideCredentials(message))
 }
 
 // restoredFrom returns what the members report about a restore. known is false if no member has that
@@ -212,5 +205,5 @@ func (r *MetadataQuorumReconciler) deleteBackupPod(ctx context.Context, s *scope
 	if a.Force {
 		options = append(options, client.GracePeriodSeconds(0))
 	}
-	return client.IgnoreNotFound(r.Delete(ctx, podOf(s.mq, plan.BackupPodName(s.mq.Name)), options...))
+	return client.IgnoreNotFound(r.Delete(ctx, kube.PodRef(s.mq, plan.BackupPodName(s.mq.Name)), options...))
 }

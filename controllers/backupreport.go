@@ -10,6 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
@@ -20,7 +23,7 @@ import (
 func reportBackup(next *v1alpha1.MetadataQuorumStatus, s *scope) {
 	if restored, known := restoredFrom(s.answers); restored != nil {
 		next.Restore = &v1alpha1.RestoreStatus{
-			History: restored.History, Time: timePointer(restored.Time), Offset: restored.Offset, NextOffset: restored.NextOffset,
+			History: restored.History, Time: kube.TimePointer(restored.Time), Offset: restored.Offset, NextOffset: restored.NextOffset,
 		}
 	} else if known {
 		next.Restore = nil
@@ -48,15 +51,15 @@ func backedUpCondition(f conditionFacts) condition {
 	if plan.MembersStop(f.obs) {
 		c = backedUpInHibernation(f.scope, c)
 	}
-	return condition{c.Status, c.Reason, shortNote(c.Message)}
+	return condition{c.Status, c.Reason, printable.Note(c.Message)}
 }
 
 func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.BackupStatus {
 	next := &v1alpha1.BackupStatus{
-		History: state.History, Offset: state.Offset, Time: timePointer(state.Time), VerifiedTime: timePointer(state.VerifiedTime),
+		History: state.History, Offset: state.Offset, Time: kube.TimePointer(state.Time), VerifiedTime: kube.TimePointer(state.VerifiedTime),
 	}
 	if !state.OldestTime.IsZero() { // round up, so that the reported time can be restored
-		next.OldestTime = timePointer(state.OldestTime.Add(time.Second - 1))
+		next.OldestTime = kube.TimePointer(state.OldestTime.Add(time.Second - 1))
 	}
 	if last != nil && last.History == next.History {
 		next.Location = last.Location
@@ -182,9 +185,9 @@ func (r *MetadataQuorumReconciler) announceBackup(s *scope, old, next *v1alpha1.
 	switch {
 	case was != nil && was.Status == is.Status && was.Reason == is.Reason:
 	case is.Reason == status.BackupAmbiguous && s.backup.foundEarlier():
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventEarlierBackup, actionObserve, "%s", is.Message)
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonEarlierBackup, event.ActionObserve, "%s", is.Message)
 	default:
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventBackupFailing, actionObserve, "%s: %s", is.Reason, is.Message)
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonBackupFailing, event.ActionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
 
@@ -193,15 +196,15 @@ func (r *MetadataQuorumReconciler) announceRestore(s *scope) {
 	switch restored, known := restoredFrom(s.answers); {
 	case s.mq.Spec.Restore == nil:
 	case !plan.RanRestore(s.obs):
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventNotRestored, actionFormat, "spec.restore was not used, because the quorum has PVCs")
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonNotRestored, event.ActionFormat, "spec.restore was not used, because the quorum has PVCs")
 	case restored != nil:
 		advice := ""
 		if s.mq.Spec.Backup != nil && (s.mq.Spec.Restore.From != nil || s.obs.Want.Restore.Specific) {
 			advice = ". Once BackedUp is True, set spec.restore to {}, so that the next restore takes this quorum's latest backup"
 		}
-		r.event(s.mq, nil, corev1.EventTypeNormal, eventRestored, actionFormat, "restored history %s as of %s, up to offset %d%s",
+		r.event(s.mq, nil, corev1.EventTypeNormal, event.ReasonRestored, event.ActionFormat, "restored history %s as of %s, up to offset %d%s",
 			restored.History, restored.Time.UTC().Format(time.RFC3339), restored.Offset, advice)
 	case known:
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventStartedEmpty, actionFormat, "the backup location is empty, so the quorum started empty")
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonStartedEmpty, event.ActionFormat, "the backup location is empty, so the quorum started empty")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -52,7 +53,7 @@ func TestTheStatusNamesWhyAMemberIsNotReady(t *testing.T) {
 func TestReadyNamesTheManualsStepsIfNoUnreadyVoterResponds(t *testing.T) {
 	lost := passTime.Add(-61 * time.Second)
 	before := reconciled(v1alpha1.MetadataQuorumStatus{}, noTrouble)
-	before.Rollout.Leaderless.Since = timePointer(lost)
+	before.Rollout.Leaderless.Since = kube.TimePointer(lost)
 	got := reconciled(before, func(s *scope, responses []*status.Member) {
 		clear(responses)
 		for i := range s.obs.Pods {

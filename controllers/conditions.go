@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -256,17 +257,10 @@ func notReady(o plan.Observation) string {
 		case m.Pod == nil:
 			return who + " has no Pod"
 		case !m.Pod.Ready:
-			return who + " is not ready" + parenthesis(memberMessage(o, m.Pod))
+			return who + " is not ready" + printable.Parenthesis(memberMessage(o, m.Pod))
 		case !plan.CaughtUp(o, m.NodeID):
 			return who + " has not caught up with the leader yet"
 		}
 	}
 	return ""
-}
-
-func parenthesis(s string) string {
-	if s == "" {
-		return ""
-	}
-	return " (" + s + ")"
 }

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -34,7 +35,7 @@ func (r *MetadataQuorumReconciler) announceCorruption(s *scope) {
 		if slices.Contains(known, found) {
 			continue
 		}
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventDiskCorrupt, actionObserve,
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonDiskCorrupt, event.ActionObserve,
 			"%s found corrupt data on its disk: %s", plan.PodName(s.mq.Name, m.NodeID), c.Message)
 		recent := slices.DeleteFunc(slices.Clone(known), func(k corruption) bool { return s.obs.Now.Sub(time.Unix(0, k.at)) > corruptionIsNews })
 		recent = append(recent, found)

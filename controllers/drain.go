@@ -11,6 +11,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -44,35 +46,35 @@ func (s *scope) observeBudget(live, want *policyv1.PodDisruptionBudget) {
 }
 
 func (r *MetadataQuorumReconciler) closeBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.CloseBudget) error {
-	pdb := budgetOf(mq, a.Name)
+	pdb := kube.BudgetRef(mq, a.Name)
 	return r.edit(ctx, pdb, a.UID, func(client.Object) { resources.CloseBudget(pdb, a.Until) })
 }
 
 // warnOfUnpacedDrains reports a policy that rejects a closed PDB. The quorum does not need the closed
 // PDB to match its spec, so that is no failure of the reconcile, and appears in no condition.
 func (r *MetadataQuorumReconciler) warnOfUnpacedDrains(mq *v1alpha1.MetadataQuorum, refused *refusal) {
-	r.event(mq, nil, corev1.EventTypeWarning, eventDrainsNotPaced, actionRoll,
+	r.event(mq, nil, corev1.EventTypeWarning, event.ReasonDrainsNotPaced, event.ActionRoll,
 		"drains do not wait for DNS caches. Allow the PDB a minAvailable of 1000, or run the operator with --dns-cache-ttl=0: %s",
 		refused.Message)
 }
 
 func (r *MetadataQuorumReconciler) openBudget(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.OpenBudget) error {
-	pdb := budgetOf(mq, a.Name)
+	pdb := kube.BudgetRef(mq, a.Name)
 	return r.edit(ctx, pdb, a.UID, func(client.Object) { resources.OpenBudget(pdb) })
 }
 
 // openExpiredBudgets ends the waits of a quorum that the operator cannot observe. It returns the time until the next deadline, or 0.
 func (r *MetadataQuorumReconciler) openExpiredBudgets(ctx context.Context, mq *v1alpha1.MetadataQuorum) (next time.Duration, err error) {
 	for _, pool := range []string{v1alpha1.PoolObservers, v1alpha1.PoolVoters} {
-		cached := budgetOf(mq, resources.BudgetName(mq.Name, pool))
+		cached := kube.BudgetRef(mq, resources.BudgetName(mq.Name, pool))
 		if getErr := r.Get(ctx, client.ObjectKeyFromObject(cached), cached); getErr != nil {
 			err = errors.Join(err, client.IgnoreNotFound(getErr))
 			continue
 		}
-		if ownership(mq, cached) != ours || resources.ClosedUntil(cached).IsZero() {
+		if resources.OwnershipOf(mq, cached) != resources.Ours || resources.ClosedUntil(cached).IsZero() {
 			continue
 		}
-		live := budgetOf(mq, cached.Name)
+		live := kube.BudgetRef(mq, cached.Name)
 		editErr := r.edit(ctx, live, cached.UID, func(client.Object) {
 			switch left := resources.ClosedUntil(live).Sub(r.now()); {
 			case left <= 0:
@@ -86,18 +88,14 @@ func (r *MetadataQuorumReconciler) openExpiredBudgets(ctx context.Context, mq *v
 	return next, err
 }
 
-func budgetOf(mq *v1alpha1.MetadataQuorum, name string) *policyv1.PodDisruptionBudget {
-	return &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
-}
-
 // drainStatus returns status.drain.
 func drainStatus(o plan.Observation) *v1alpha1.DrainStatus {
 	s := v1alpha1.DrainStatus{DNSCacheTTL: metav1.Duration{Duration: o.Want.DNSCacheTTL}}
 	for _, b := range o.Budgets {
 		if b.Pool == v1alpha1.PoolVoters {
-			s.VotersWaitUntil = timePointer(b.ClosedUntil)
+			s.VotersWaitUntil = kube.TimePointer(b.ClosedUntil)
 		} else {
-			s.ObserversWaitUntil = timePointer(b.ClosedUntil)
+			s.ObserversWaitUntil = kube.TimePointer(b.ClosedUntil)
 		}
 	}
 	if s == (v1alpha1.DrainStatus{}) {

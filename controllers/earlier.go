@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -96,6 +97,6 @@ func earlierVolumesCondition(f conditionFacts) condition {
 func (r *MetadataQuorumReconciler) announceEarlierVolumes(mq *v1alpha1.MetadataQuorum, old, next *v1alpha1.MetadataQuorumStatus) {
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionEarlierVolumesFound)
 	if is != nil && !meta.IsStatusConditionTrue(old.Conditions, is.Type) {
-		r.event(mq, nil, corev1.EventTypeWarning, eventEarlierVolumesFound, actionObserve, "%s", is.Message)
+		r.event(mq, nil, corev1.EventTypeWarning, event.ReasonEarlierVolumesFound, event.ActionObserve, "%s", is.Message)
 	}
 }

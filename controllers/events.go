@@ -12,83 +12,34 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Reasons of events.
-const (
-	eventQuorumFormed          = "QuorumFormed"
-	eventQuorumLost            = "QuorumLost"
-	eventQuorumUnreachable     = "QuorumUnreachable"
-	eventQuorumRestored        = "QuorumRestored"
-	eventLeadershipTransferred = "LeadershipTransferred"
-	eventHandoffFailed         = "HandoffFailed"
-	eventLeaderElected         = "LeaderElected"
-	eventRolloutStarted        = "RolloutStarted"
-	eventRolloutCompleted      = "RolloutCompleted"
-	eventLeaderTrialCutShort   = "LeaderTrialCutShort"
-	eventRevisionRejected      = "RevisionRejected"
-	eventImageReverted         = "ImageReverted"
-	eventImageKept             = "ImageKept"
-	eventImageFromClaims       = "ImageFromClaims"
-	eventVoterAdded            = "VoterAdded"
-	eventVoterRemoved          = "VoterRemoved"
-	eventVoterReplaced         = "VoterReplaced"
-	eventMemberRestarting      = "MemberRestarting"
-	eventMemberRemoved         = "MemberRemoved"
-	eventDrainsNotPaced        = "DrainsNotPaced"
-	eventCRDOutdated           = "CRDOutdated"
-	eventObjectsTooLarge       = "ObjectsTooLarge"
-	eventDiskCorrupt           = "DiskCorrupt"
-	eventClaimFormatted        = "ClaimFormatted"
-	eventClaimDiscarded        = "ClaimDiscarded"
-	eventRestoredClaimAccepted = "RestoredClaimAccepted"
-	eventStorageResized        = "StorageResized"
-	eventStorageDiffers        = "StorageDiffers"
-	eventHibernating           = "Hibernating"
-	eventEarlierVolumesFound   = "EarlierVolumesFound"
-	eventQuorumRecovered       = "QuorumRecovered"
-)
-
-// Actions of events: what the operator was doing.
-const (
-	actionObserve = "Observe"
-	actionRoll    = "Roll"
-	actionFormat  = "Format"
-	actionScale   = "Scale"
-	actionRecover = "Recover"
-)
-
-// maxNoteBytes is the API server's limit for the note (the message) of an event. It rejects an event
-// with a longer one.
-const maxNoteBytes = 1024
-
 // event records an event; related may be nil.
 func (r *MetadataQuorumReconciler) event(mq *v1alpha1.MetadataQuorum, related runtime.Object, kind, reason, action, format string, args ...any) {
-	r.Recorder.Eventf(mq, related, kind, reason, action, "%s", shortNote(fmt.Sprintf(format, args...)))
+	event.Recorder{To: r.Recorder}.Record(mq, related, kind, reason, action, format, args...)
 }
-
-// shortNote cuts and escapes a text that may quote a member or a user.
-func shortNote(note string) string { return printable.Cut(note, maxNoteBytes) }
 
 // announceStop records that the operator has evicted or deleted a member's Pod, and why.
 func (r *MetadataQuorumReconciler) announceStop(s *scope, pod string, nodeID int32, verb string) {
 	if plan.ScaledDown(s.obs, nodeID) {
-		r.event(s.mq, podOf(s.mq, pod), corev1.EventTypeNormal, eventMemberRemoved, actionScale, "Pod %s was %s", pod, verb)
+		r.event(s.mq, kube.PodRef(s.mq, pod), corev1.EventTypeNormal, event.ReasonMemberRemoved, event.ActionScale, "Pod %s was %s", pod, verb)
 		return
 	}
 
 	why := ""
 	switch s.step.Reason {
 	case v1alpha1.ReasonReplacingBroken, v1alpha1.ReasonReplacingVoter, v1alpha1.ReasonRecovering:
-		why = parenthesis(s.step.Message)
+		why = printable.Parenthesis(s.step.Message)
 	default:
 		if cause := plan.RestartCause(s.obs, nodeID); cause != "" {
-			why = " to restart it" + parenthesis(cause)
+			why = " to restart it" + printable.Parenthesis(cause)
 		}
 	}
-	r.event(s.mq, podOf(s.mq, pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was %s%s", pod, verb, why)
+	r.event(s.mq, kube.PodRef(s.mq, pod), corev1.EventTypeNormal, event.ReasonMemberRestarting, event.ActionRoll, "Pod %s was %s%s", pod, verb, why)
 }
 
 // announce records events for the differences between two statuses. It is called after the new status
@@ -108,7 +59,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)
 	if stalledIs != nil && (stalledWas == nil || stalledWas.Reason != stalledIs.Reason) {
-		r.event(mq, nil, corev1.EventTypeWarning, stalledIs.Reason, actionObserve, "%s", stalledIs.Message)
+		r.event(mq, nil, corev1.EventTypeWarning, stalledIs.Reason, event.ActionObserve, "%s", stalledIs.Message)
 	}
 
 	if next.Rollout == nil {
@@ -119,17 +70,17 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 		before = *old.Rollout
 	}
 	if id, cut := plan.TrialCutShort(s.obs); cut {
-		r.event(mq, nil, corev1.EventTypeWarning, eventLeaderTrialCutShort, actionRoll, "the trial of revision %s has ended early, because %s, "+
+		r.event(mq, nil, corev1.EventTypeWarning, event.ReasonLeaderTrialCutShort, event.ActionRoll, "the trial of revision %s has ended early, because %s, "+
 			"the last voter on an old revision, was removed. A revert now has to restart one voter before it can hand off",
 			next.Revision, plan.PodName(mq.Name, id))
 	}
 	rolling := next.Rollout.StartedAt != nil && next.Rollout.CompletedAt == nil
 	redirected := rolling && old.Revision != next.Revision && s.obs.Revision.Invalid == ""
 	if started := next.Rollout.StartedAt != nil && !next.Rollout.StartedAt.Equal(before.StartedAt); started || redirected {
-		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutStarted, actionRoll, "updating the members to revision %s%s", next.Revision, s.revisionChanges())
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonRolloutStarted, event.ActionRoll, "updating the members to revision %s%s", next.Revision, s.revisionChanges())
 	}
 	if next.Rollout.CompletedAt != nil && !next.Rollout.CompletedAt.Equal(before.CompletedAt) {
-		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutCompleted, actionRoll, "%s members run revision %s", next.Summary.Updated, next.Revision)
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonRolloutCompleted, event.ActionRoll, "%s members run revision %s", next.Summary.Updated, next.Revision)
 	}
 }
 
@@ -165,15 +116,15 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	})
 	switch {
 	case !formed && is.Status == metav1.ConditionTrue:
-		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonQuorumFormed, event.ActionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
 		r.announceRestore(s)
 	case !formed || electing || is.Reason == v1alpha1.ReasonHibernated:
 	case up(next) && !wasUp:
-		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonQuorumRestored, event.ActionObserve, "%s", is.Message)
 	case wasUp && !up(next) && is.Status == metav1.ConditionUnknown:
-		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
+		r.event(mq, nil, corev1.EventTypeWarning, event.ReasonQuorumUnreachable, event.ActionObserve, "%s", is.Message)
 	case is.Status == metav1.ConditionFalse && !down:
-		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
+		r.event(mq, nil, corev1.EventTypeWarning, event.ReasonQuorumLost, event.ActionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
 
@@ -183,7 +134,7 @@ func (r *MetadataQuorumReconciler) announceStorage(s *scope, old, next *v1alpha1
 		return
 	}
 	if hint := plan.MigrationHint(s.obs); hint != "" {
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventStorageDiffers, actionObserve, "%s", hint)
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonStorageDiffers, event.ActionObserve, "%s", hint)
 	}
 }
 
@@ -192,7 +143,7 @@ func (r *MetadataQuorumReconciler) announceCrowding(s *scope, old, next *v1alpha
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionFaultTolerant)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionFaultTolerant)
 	if changed := was == nil || was.Message != is.Message; changed && plan.SpreadAdvice(s.obs) != "" {
-		r.event(s.mq, nil, corev1.EventTypeWarning, is.Reason, actionObserve, "%s", is.Message)
+		r.event(s.mq, nil, corev1.EventTypeWarning, is.Reason, event.ActionObserve, "%s", is.Message)
 	}
 }
 
@@ -213,13 +164,13 @@ func (r *MetadataQuorumReconciler) announceVoters(mq *v1alpha1.MetadataQuorum, o
 	}
 	for _, dir := range slices.Sorted(maps.Keys(after)) {
 		if _, was := before[dir]; !was {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterAdded, actionScale, "%s (directory %s) joined the voter set, which now has %d",
+			r.event(mq, nil, corev1.EventTypeNormal, event.ReasonVoterAdded, event.ActionScale, "%s (directory %s) joined the voter set, which now has %d",
 				plan.PodName(mq.Name, after[dir]), dir, next.Membership.Size)
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(before)) {
 		if _, is := after[dir]; !is {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterRemoved, actionScale, "%s (directory %s) left the voter set, which now has %d",
+			r.event(mq, nil, corev1.EventTypeNormal, event.ReasonVoterRemoved, event.ActionScale, "%s (directory %s) left the voter set, which now has %d",
 				plan.PodName(mq.Name, before[dir]), dir, next.Membership.Size)
 		}
 	}
@@ -240,10 +191,10 @@ func (r *MetadataQuorumReconciler) announceLeadership(mq *v1alpha1.MetadataQuoru
 		if h.WriteGap != nil {
 			gap = fmt.Sprintf(", write gap %s", h.WriteGap.Duration)
 		}
-		r.event(mq, nil, corev1.EventTypeNormal, eventLeadershipTransferred, actionRoll,
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonLeadershipTransferred, event.ActionRoll,
 			"leadership moved from %s to %s (epoch %d→%d)%s", plan.PodName(mq.Name, h.From), plan.PodName(mq.Name, h.To), h.FromEpoch, h.ToEpoch, gap)
 	case fresh:
-		r.event(mq, nil, corev1.EventTypeWarning, eventHandoffFailed, actionRoll,
+		r.event(mq, nil, corev1.EventTypeWarning, event.ReasonHandoffFailed, event.ActionRoll,
 			"the handoff from %s to %s in epoch %d failed: %s", plan.PodName(mq.Name, h.From), plan.PodName(mq.Name, h.To), h.FromEpoch, h.Message)
 	}
 	// Report an election that was not a handoff. QuorumFormed reports the first leader.
@@ -251,7 +202,7 @@ func (r *MetadataQuorumReconciler) announceLeadership(mq *v1alpha1.MetadataQuoru
 		return
 	}
 	if h == nil || h.ToEpoch < next.Rollout.Epoch {
-		r.event(mq, nil, corev1.EventTypeNormal, eventLeaderElected, actionObserve,
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonLeaderElected, event.ActionObserve,
 			"%s was elected leader (epoch %d→%d)", plan.PodName(mq.Name, next.Leader.NodeID), old.Rollout.Epoch, next.Rollout.Epoch)
 	}
 }

@@ -11,12 +11,13 @@ import (
 	"k8s.io/client-go/tools/events"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 func TestOnlyAnElectionThatLastsIsAnOutage(t *testing.T) {
-	for lasts, want := range map[time.Duration][]string{time.Second: nil, electionGrace: {eventQuorumLost, eventQuorumRestored}} {
+	for lasts, want := range map[time.Duration][]string{time.Second: nil, electionGrace: {event.ReasonQuorumLost, event.ReasonQuorumRestored}} {
 		recorder := events.NewFakeRecorder(10)
 		r := &MetadataQuorumReconciler{Recorder: recorder} // it has no client: a write would panic
 		well := trouble(func(*scope, []*status.Member) {})
@@ -69,7 +70,7 @@ func TestNoStageOfAHandoffIsAnOutage(t *testing.T) {
 		report(trouble(healthy))
 
 		for len(recorder.Events) > 0 {
-			if e := <-recorder.Events; strings.Contains(e, eventQuorumLost) || strings.Contains(e, eventQuorumRestored) {
+			if e := <-recorder.Events; strings.Contains(e, event.ReasonQuorumLost) || strings.Contains(e, event.ReasonQuorumRestored) {
 				t.Errorf("a moment of %s causes the event %q", reason, e)
 			}
 		}

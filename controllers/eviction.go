@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -49,7 +50,7 @@ func (t singleEviction) WrappedRoundTripper() http.RoundTripper { return t.next 
 // evict deletes a Pod through the Eviction API, so that the PDB prevents a race with a node drain or a
 // second operator.
 func (r *MetadataQuorumReconciler) evict(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.EvictPod) error {
-	pod := podOf(mq, a.Pod)
+	pod := kube.PodRef(mq, a.Pod)
 	eviction := &policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
 		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &a.UID}},

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
@@ -68,7 +69,7 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 }
 
 func (s *scope) foundExternal(kind plan.Kind, obj client.Object) {
-	if resources.IsExternal(obj) && ownership(s.mq, obj) == ours {
+	if resources.IsExternal(obj) && resources.OwnershipOf(s.mq, obj) == resources.Ours {
 		s.outside.live[objectName{kind, obj.GetName()}] = obj
 	}
 }
@@ -116,7 +117,7 @@ func (s *scope) wantEndpoints() {
 		s.awaitAddress(firstService)
 	}
 	if !s.obs.External.Since.IsZero() {
-		status.PendingSince = timePointer(s.externalPendingSince())
+		status.PendingSince = kube.TimePointer(s.externalPendingSince())
 	}
 	s.outside.status = status
 }

@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -18,7 +19,7 @@ func outcomeOf(s *scope, step plan.Step, actErr error) plan.Outcome {
 		out.FailsTooLong = s.obs.Now.Sub(since.Time) > s.obs.Want.MemberTimeout
 	}
 	if s.mq.Status.ObservedGeneration == s.mq.Generation {
-		out.WaitingSince = timeOf(s.mq.Status.WaitingSince)
+		out.WaitingSince = kube.TimeOf(s.mq.Status.WaitingSince)
 	}
 
 	subject := plan.Subject{Check: plan.CheckRequest}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -287,7 +288,7 @@ func TestAVolumeThatStaysUnreadableStallsTheUpdate(t *testing.T) {
 			s.obs.Pods[2].Revision, s.obs.Claims[2].PinnedTo.Unknown = "old", true
 			if since := s.obs.Now.Add(-d); d > 0 {
 				s.mq.Status.ObservedGeneration = s.mq.Generation
-				s.mq.Status.WaitingSince = timePointer(since)
+				s.mq.Status.WaitingSince = kube.TimePointer(since)
 			}
 		}
 	}

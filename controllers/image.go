@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -158,10 +159,10 @@ func (r *MetadataQuorumReconciler) announceImage(s *scope, old, next *v1alpha1.M
 	}
 	switch next.ImageSource.From {
 	case v1alpha1.ImageFromRevert:
-		r.event(s.mq, nil, corev1.EventTypeNormal, eventImageReverted, actionRoll,
+		r.event(s.mq, nil, corev1.EventTypeNormal, event.ReasonImageReverted, event.ActionRoll,
 			"spec.image was removed before all voters ran %s, so the members return to %s", old.Image, next.Image)
 	case v1alpha1.ImageFromMembers:
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventImageKept, actionRoll, "%s", s.keptImageHint())
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonImageKept, event.ActionRoll, "%s", s.keptImageHint())
 	case v1alpha1.ImageFromSpec:
 	}
 }
@@ -171,10 +172,10 @@ func (r *MetadataQuorumReconciler) announceImageFromClaims(s *scope) {
 	switch {
 	case !s.imageFromClaims:
 	case plan.RecordedImage(s.obs).Image != "":
-		r.event(s.mq, nil, corev1.EventTypeNormal, eventImageFromClaims, actionRoll,
+		r.event(s.mq, nil, corev1.EventTypeNormal, event.ReasonImageFromClaims, event.ActionRoll,
 			"spec.image is not set, so the members start with %s, the image of the last stable revision on these PVCs", s.image)
 	default:
-		r.event(s.mq, nil, corev1.EventTypeWarning, eventImageFromClaims, actionRoll,
+		r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonImageFromClaims, event.ActionRoll,
 			"spec.image is not set, and the PVCs record only the image from the time of their creation, so the members start with %s. "+
 				"If the quorum has been upgraded since, set spec.image", s.image)
 	}

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -47,7 +48,7 @@ func (r *MetadataQuorumReconciler) createMemberPod(ctx context.Context, s *scope
 		})
 		switch {
 		case otherErr == nil:
-			r.event(s.mq, nil, corev1.EventTypeWarning, eventRevisionRejected, actionRoll,
+			r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonRevisionRejected, event.ActionRoll,
 				"Pod %s has revision %s instead of %s: %s", s.podName(a.NodeID), revision, a.Revision, refused.Message)
 			return nil
 		case !isRefusal(otherErr): // the next reconcile retries this revision before a worse one

@@ -12,6 +12,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -24,7 +26,7 @@ func (r *MetadataQuorumReconciler) markLeaving(ctx context.Context, mq *v1alpha1
 	if a.Leaving {
 		value = `"true"`
 	}
-	return r.labelPod(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.LabelLeaving, value)
+	return r.labelPod(ctx, kube.PodRef(mq, a.Pod), a.UID, v1alpha1.LabelLeaving, value)
 }
 
 // selectPod sets or removes the label by which a member's Services select its Pod.
@@ -33,7 +35,7 @@ func (r *MetadataQuorumReconciler) selectPod(ctx context.Context, mq *v1alpha1.M
 	if a.Selected {
 		value = fmt.Sprintf(`"%d"`, a.NodeID)
 	}
-	return r.labelPod(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.LabelNodeID, value)
+	return r.labelPod(ctx, kube.PodRef(mq, a.Pod), a.UID, v1alpha1.LabelNodeID, value)
 }
 
 // labelPod patches one label, provided that the Pod still has this UID.
@@ -110,7 +112,7 @@ func (r *MetadataQuorumReconciler) discardClaim(ctx context.Context, mq *v1alpha
 	if err := r.deleteUnchanged(ctx, claimOf(mq, a.Name), a.UID, a.ResourceVersion); err != nil {
 		return err
 	}
-	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventClaimDiscarded, actionScale,
+	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, event.ReasonClaimDiscarded, event.ActionScale,
 		"PVC %s was deleted: it never had a volume, and it does not fit the spec", a.Name)
 	return nil
 }
@@ -126,7 +128,7 @@ func (r *MetadataQuorumReconciler) deleteUnchanged(ctx context.Context, obj clie
 // writeSeal sets the seal of an unchanged identity record to a JSON value. null removes the seal.
 func (r *MetadataQuorumReconciler) writeSeal(ctx context.Context, mq *v1alpha1.MetadataQuorum, uid types.UID, version, value string) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%s}}}`, uid, version, v1alpha1.AnnotationSeal, value)
-	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
+	if err := r.Patch(ctx, kube.IdentityRef(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
 		return fmt.Errorf("write the seal of the identity record: %w", err)
 	}
 	return nil
@@ -138,7 +140,7 @@ func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, s *scope, a 
 	errs := make([]error, len(a.Pods))
 	var requests sync.WaitGroup // so that a slow webhook delays the hibernation only once
 	for i, p := range a.Pods {
-		requests.Go(func() { errs[i] = r.delete(ctx, podOf(mq, p.Name), p.UID) })
+		requests.Go(func() { errs[i] = r.delete(ctx, kube.PodRef(mq, p.Name), p.UID) })
 	}
 	requests.Wait()
 
@@ -146,7 +148,7 @@ func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, s *scope, a 
 		return err
 	}
 	if s.obs.CopiedFrom == "" { // a copy gets the event of its stall
-		r.event(mq, nil, corev1.EventTypeNormal, eventHibernating, actionScale, "spec.hibernated is set: stopping all members and keeping their PVCs")
+		r.event(mq, nil, corev1.EventTypeNormal, event.ReasonHibernating, event.ActionScale, "spec.hibernated is set: stopping all members and keeping their PVCs")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -55,7 +56,7 @@ func (r *MetadataQuorumReconciler) observeTaint(ctx context.Context, s *scope, p
 	if taint, _ := s.repellingTaint(p, nil, node); taint == "" {
 		return
 	}
-	pod := podOf(s.mq, p.Name)
+	pod := kube.PodRef(s.mq, p.Name)
 	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(pod), pod); err != nil {
 		pinned.Unknown = true
 		return

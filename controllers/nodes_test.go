@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -84,7 +85,7 @@ func TestWhichTaintsHoldAMember(t *testing.T) {
 			}
 			return stored
 		}
-		pod := podOf(mq, "orders-0")
+		pod := kube.PodRef(mq, "orders-0")
 		pod.Spec.Tolerations = c.running
 		s := &scope{mq: mq}
 		s.revisions = append(s.revisions, *resources.Revision(mq, render(c.before), 1))

@@ -21,6 +21,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/poll"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -199,7 +200,7 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 		HandoffCatchUp:   spec.Rollout.Handoff.CatchUpTimeout.Duration,
 		DeleteWithQuorum: *spec.Storage.WhenDeleted == v1alpha1.Delete,
 		DeleteWhenScaled: *spec.Storage.WhenScaled == v1alpha1.Delete,
-		RestartedAt:      timeOf(spec.Rollout.RestartedAt),
+		RestartedAt:      kube.TimeOf(spec.Rollout.RestartedAt),
 	}
 	w.Mode, w.Migrate = string(*spec.Storage.AccessMode), *spec.Storage.Migrate
 	if spec.Storage.StorageClassName != nil {
@@ -250,7 +251,7 @@ func (s *scope) list(ctx context.Context, list client.ObjectList) error {
 }
 
 func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope) error {
-	cm := identityOf(s.mq)
+	cm := kube.IdentityRef(s.mq)
 	err := s.from.Get(ctx, client.ObjectKeyFromObject(cm), cm)
 	if apierrors.IsNotFound(err) && s.cached && s.mq.Status.ClusterID != "" { // the cache holds only labelled objects
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(cm), cm)
@@ -260,7 +261,7 @@ func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope
 		return nil
 	case err != nil:
 		return fmt.Errorf("get the identity record: %w", err)
-	case ownership(s.mq, cm) != ours:
+	case resources.OwnershipOf(s.mq, cm) != resources.Ours:
 		s.addConflict(plan.KindConfigMap, cm)
 		return nil
 	}
@@ -287,14 +288,14 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 			s.relabelClaim(pvc)
 		}
 		_, mayHoldData := resources.Recognize(s.mq, plan.KindClaim, pvc)
-		if !mayHoldData || ownership(s.mq, pvc) == oldOwners {
+		if !mayHoldData || resources.OwnershipOf(s.mq, pvc) == resources.OldOwners {
 			s.foundForeign(pvc, false)
 			continue
 		}
 		c := s.claimFact(pvc)
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
 		if at := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == c.Name }); at >= 0 {
-			c.Resize.Since = timeOf(s.mq.Status.Members[at].ExpansionPendingSince)
+			c.Resize.Since = kube.TimeOf(s.mq.Status.Members[at].ExpansionPendingSince)
 		}
 		s.obs.Claims = append(s.obs.Claims, c)
 	}
@@ -311,7 +312,7 @@ func (s *scope) claimFact(pvc *corev1.PersistentVolumeClaim) plan.Claim {
 		err = fmt.Errorf("it belongs to %s %s", ref.Kind, ref.Name)
 	}
 	if err != nil {
-		c = plan.Claim{Name: pvc.Name, UID: pvc.UID, NodeID: -1, Unusable: shortNote(err.Error())}
+		c = plan.Claim{Name: pvc.Name, UID: pvc.UID, NodeID: -1, Unusable: printable.Note(err.Error())}
 		c.Owned = metav1.IsControlledBy(pvc, s.mq)
 		if id, ok := resources.NodeID(pvc.Labels); ok {
 			c.NodeID = id
@@ -341,7 +342,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		}
 		deselected := resources.FillInNodeID(s.mq, pod)
 		zoneUnknown := false
-		if metav1.IsControlledBy(pod, s.mq) && ownership(s.mq, pod) == ours {
+		if metav1.IsControlledBy(pod, s.mq) && resources.OwnershipOf(s.mq, pod) == resources.Ours {
 			labels := resources.LabelsOfPod(s.mq, pod.Name)
 			zoneUnknown = !r.addZone(ctx, pod, labels)
 			s.relabel(pod, labels)
@@ -351,7 +352,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		case !ok:
 			// The Pod has the quorum label but no node ID, so it is not the operator's. If the quorum needs its
 			// name, the attempt to create that Pod reports the conflict.
-		case ownership(s.mq, pod) != ours || !s.onOurClaim(pod):
+		case resources.OwnershipOf(s.mq, pod) != resources.Ours || !s.onOurClaim(pod):
 			s.foundForeign(pod, s.needsPodName(pod.Name))
 			continue
 		case resources.Recovers(pod):
@@ -468,7 +469,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	}
 	var foreign []metav1.Object
 	for _, rev := range revisions {
-		if ownership(s.mq, &rev) != ours || !s.revisionOfOurCluster(rev) {
+		if resources.OwnershipOf(s.mq, &rev) != resources.Ours || !s.revisionOfOurCluster(rev) {
 			foreign = append(foreign, &rev)
 			continue
 		}
@@ -491,7 +492,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	for i := range configs.Items {
 		cm := &configs.Items[i]
 		switch {
-		case ownership(s.mq, cm) == ours && s.ofOurCluster(cm):
+		case resources.OwnershipOf(s.mq, cm) == resources.Ours && s.ofOurCluster(cm):
 			config[cm.Name] = cm
 			if cm.Name != plan.IdentityName(s.mq.Name) {
 				s.orphan(plan.KindConfigMap, cm)
@@ -584,12 +585,12 @@ func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, 
 	live := want.DeepCopyObject().(resources.Object)
 	err = r.Get(ctx, client.ObjectKeyFromObject(want), live)
 	if err == nil && !s.cached && s.budgetNeedsRereading(live, want) {
-		live = budgetOf(s.mq, want.GetName())
+		live = kube.BudgetRef(s.mq, want.GetName())
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
 	} else if apierrors.IsNotFound(err) {
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
 	}
-	if pdb, ok := live.(*policyv1.PodDisruptionBudget); ok && err == nil && ownership(s.mq, pdb) == ours {
+	if pdb, ok := live.(*policyv1.PodDisruptionBudget); ok && err == nil && resources.OwnershipOf(s.mq, pdb) == resources.Ours {
 		s.observeBudget(pdb, want.(*policyv1.PodDisruptionBudget))
 	}
 	fact = plan.Shared{Kind: resources.SharedKind(want), Name: want.GetName(), UID: live.GetUID()}
@@ -598,7 +599,7 @@ func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, 
 		fact.State, fact.UID = plan.SharedAbsent, ""
 	case err != nil:
 		return fact, nil, fmt.Errorf("get %s %s: %w", fact.Kind, fact.Name, err)
-	case ownership(s.mq, live) != ours:
+	case resources.OwnershipOf(s.mq, live) != resources.Ours:
 		foreign = live
 	default:
 		fact.State = stateOf(live, want)

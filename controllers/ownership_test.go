@@ -55,10 +55,10 @@ func TestAnOrphanIsOursAndARenamedCopyIsNot(t *testing.T) {
 		original := obj.GetName()
 		for _, owners := range [][]metav1.OwnerReference{nil, {resources.Owner(mq)}} {
 			obj.SetOwnerReferences(owners)
-			for name, want := range map[string]owner{original: ours, "my-" + original: others, "q-0-debug": others} {
+			for name, want := range map[string]resources.Ownership{original: resources.Ours, "my-" + original: resources.Others, "q-0-debug": resources.Others} {
 				obj.SetName(name)
-				if got := ownership(mq, obj); got != want {
-					t.Errorf("%s %s as %s with %d owners: got %d, want %d", kindOf(obj), original, name, len(owners), got, want)
+				if got := resources.OwnershipOf(mq, obj); got != want {
+					t.Errorf("%s %s as %s with %d owners: got %d, want %d", resources.KindOf(obj), original, name, len(owners), got, want)
 				}
 			}
 		}
@@ -72,20 +72,20 @@ func TestTheLabelsOfAnOrphanMustFitItsKindAndName(t *testing.T) {
 	for _, c := range []struct {
 		kind, name string
 		labels     map[string]string
-		want       owner
+		want       resources.Ownership
 	}{
-		{kind: "Service", name: "q-0", labels: ofPod, want: others},
-		{kind: "Service", name: "q-bootstrap", labels: deselected, want: others},
-		{kind: "Service", name: "q-external-0", labels: resources.Labels(mq), want: others},
-		{kind: "ConfigMap", name: "q-peers", labels: resources.Labels(mq), want: others},
-		{kind: "Pod", name: "q-1", labels: ofPod, want: others},
-		{kind: "Pod", name: "q-backup", labels: ofPod, want: others},
-		{kind: "Pod", name: "q-0", labels: deselected, want: ours},
+		{kind: "Service", name: "q-0", labels: ofPod, want: resources.Others},
+		{kind: "Service", name: "q-bootstrap", labels: deselected, want: resources.Others},
+		{kind: "Service", name: "q-external-0", labels: resources.Labels(mq), want: resources.Others},
+		{kind: "ConfigMap", name: "q-peers", labels: resources.Labels(mq), want: resources.Others},
+		{kind: "Pod", name: "q-1", labels: ofPod, want: resources.Others},
+		{kind: "Pod", name: "q-backup", labels: ofPod, want: resources.Others},
+		{kind: "Pod", name: "q-0", labels: deselected, want: resources.Ours},
 	} {
 		obj := &metav1.PartialObjectMetadata{
 			TypeMeta: metav1.TypeMeta{Kind: c.kind}, ObjectMeta: metav1.ObjectMeta{Name: c.name, Labels: c.labels},
 		}
-		if got := ownership(mq, obj); got != c.want {
+		if got := resources.OwnershipOf(mq, obj); got != c.want {
 			t.Errorf("%s %s with %v: got %d, want %d", c.kind, c.name, c.labels, got, c.want)
 		}
 	}

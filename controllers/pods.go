@@ -84,7 +84,7 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 	if exit := lastTermination(pod); exit != nil {
 		p.Finished = exit.FinishedAt.Time
 		p.ErrorCode, p.Message = splitErrorCode(exit.Message)
-		p.Message = shortNote(resources.HideCredentials(p.Message))
+		p.Message = printable.Note(resources.HideCredentials(p.Message))
 		p.Phase = corev1.PodFailed
 		if exit.ExitCode == 0 {
 			p.Phase, p.Problem, p.Detail = corev1.PodSucceeded, "", ""

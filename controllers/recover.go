@@ -14,6 +14,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/event"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -36,7 +38,7 @@ func (r *MetadataQuorumReconciler) observeNamespace(ctx context.Context, s *scop
 	if plan.DisksLost(s.obs) {
 		ctx, cancel := context.WithTimeout(ctx, plan.MaxViewAge/4) // that rejection precedes any slow webhook
 		defer cancel()
-		err := r.Create(ctx, identityOf(s.mq), client.DryRunAll)
+		err := r.Create(ctx, kube.IdentityRef(s.mq), client.DryRunAll)
 		s.obs.NamespaceDeleting = apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 	}
 	return nil
@@ -127,7 +129,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 			return fmt.Errorf("write the status of QuorumRecovery %s: %w", q.Name, err)
 		}
 		if done {
-			r.event(s.mq, nil, corev1.EventTypeWarning, eventQuorumRecovered, actionRecover, "%s", message)
+			r.event(s.mq, nil, corev1.EventTypeWarning, event.ReasonQuorumRecovered, event.ActionRecover, "%s", message)
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
@@ -142,10 +143,10 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	case actErr == nil:
 		next.FailingSince = nil
 	case next.FailingSince == nil:
-		next.FailingSince = timePointer(o.Now)
+		next.FailingSince = kube.TimePointer(o.Now)
 	}
 	outcome := outcomeOf(s, step, actErr)
-	next.WaitingSince = timePointer(plan.WaitingSince(o, step, outcome))
+	next.WaitingSince = kube.TimePointer(plan.WaitingSince(o, step, outcome))
 	finding := plan.Conclude(o, step, outcome)
 	next.Rollout = rolloutStatus(s, finding, next.Rollout)
 	reportSecurity(&next, s)
@@ -249,8 +250,8 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 		s := v1alpha1.MemberStatus{
 			NodeID: m.NodeID, Role: v1alpha1.RoleObserver, Claim: m.Claim, LogEndOffset: -1, Lag: lagOf(o.View, m.Progress),
 			CaughtUp: plan.CaughtUp(o, m.NodeID), Reason: plan.Failure(o, m),
-			ExpansionPendingSince:  timePointer(plan.ExpansionSince(o, m.Claim)),
-			VolumeNodeMissingSince: timePointer(plan.NodeGoneSince(o, m.Claim)),
+			ExpansionPendingSince:  kube.TimePointer(plan.ExpansionSince(o, m.Claim)),
+			VolumeNodeMissingSince: kube.TimePointer(plan.NodeGoneSince(o, m.Claim)),
 		}
 		if m.Voter {
 			s.Role = v1alpha1.RoleVoter
@@ -393,7 +394,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
 	m.Claims = claims
-	m.FailingSince = timeOf(mq.Status.FailingSince)
+	m.FailingSince = kube.TimeOf(mq.Status.FailingSince)
 	stall := earlierStall(mq)
 	m.PodRejected = stall.Check == plan.CheckRequest && stall.Reason == v1alpha1.ReasonInvalidTemplate
 	m.Failures = failures
@@ -422,33 +423,18 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		return m
 	}
 	m.Revision, m.Epoch = r.Revision, r.Epoch
-	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, timeOf(r.LastLeaderChange)
+	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, kube.TimeOf(r.LastLeaderChange)
 	m.HandoffFailures = r.HandoffFailures
 	m.HibernatedRevision = r.HibernatedRevision
 	if l := r.Leaderless; l != nil {
 		m.TriedRevisions, m.HealthyRevisions = l.TriedRevisions, l.HealthyRevisions
-		m.Leaderless = plan.Leaderless{Since: timeOf(l.Since), EarlierRestart: timeOf(l.EarlierRestart), Restarted: l.Restarted}
+		m.Leaderless = plan.Leaderless{Since: kube.TimeOf(l.Since), EarlierRestart: kube.TimeOf(l.EarlierRestart), Restarted: l.Restarted}
 	}
 	m.Update = plan.ReadUpdate(r)
 	if h := r.LastHandoff; h != nil {
-		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
+		m.LastHandoffID, m.LastHandoffEnd = h.ID, kube.TimeOf(h.At)
 	}
 	return m
-}
-
-func timeOf(t *metav1.Time) time.Time {
-	if t == nil {
-		return time.Time{}
-	}
-	return t.Time
-}
-
-func timePointer(t time.Time) *metav1.Time {
-	if t.IsZero() {
-		return nil
-	}
-	// The API server stores whole seconds. A fraction would look like a change in the next reconcile.
-	return new(metav1.NewTime(t.Truncate(time.Second)))
 }
 
 func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) *v1alpha1.RolloutStatus {
@@ -466,15 +452,15 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	}
 	next.Revision, next.Epoch = m.Revision, m.Epoch
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
-	next.LastLeaderChange = timePointer(m.LastLeaderChange)
+	next.LastLeaderChange = kube.TimePointer(m.LastLeaderChange)
 	next.HibernatedRevision = m.HibernatedRevision
 	leaderless := m.Leaderless.After(o, s.results)
 	next.Leaderless = &v1alpha1.LeaderlessStatus{
 		TriedRevisions: m.TriedRevisions, HealthyRevisions: m.HealthyRevisions,
-		Since: timePointer(leaderless.Since), EarlierRestart: timePointer(leaderless.EarlierRestart), Restarted: leaderless.Restarted,
+		Since: kube.TimePointer(leaderless.Since), EarlierRestart: kube.TimePointer(leaderless.EarlierRestart), Restarted: leaderless.Restarted,
 	}
 	m.Update.Write(next)
-	next.RestartedAt = timePointer(o.Want.RestartedAt)
+	next.RestartedAt = kube.TimePointer(o.Want.RestartedAt)
 	outdated := false
 	for _, p := range o.Pods {
 		outdated = outdated || (!p.Terminating && plan.Outdated(o, p))
@@ -487,9 +473,9 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 	case outdated && (!o.Revision.Stored || !o.Revision.Config):
 		// The rollout has not started: the dry run of a Pod may still show that the new revision is invalid.
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
-		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil
+		next.StartedAt, next.CompletedAt = kube.TimePointer(o.Now), nil
 	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && plan.RolloutComplete(o):
-		next.CompletedAt = timePointer(o.Now)
+		next.CompletedAt = kube.TimePointer(o.Now)
 	}
 	if h := s.handoff; h != nil && h.Done() {
 		next.LastHandoff = handoffStatus(h, m, next.LastHandoff)
@@ -503,7 +489,7 @@ func rolloutStatus(s *scope, finding plan.Finding, old *v1alpha1.RolloutStatus) 
 func handoffStatus(h *status.Handoff, m plan.Memory, old *v1alpha1.HandoffStatus) *v1alpha1.HandoffStatus {
 	next := &v1alpha1.HandoffStatus{
 		ID: handoffID(h), From: h.From, To: h.To, FromEpoch: h.FromEpoch,
-		Outcome: v1alpha1.HandoffFailed, Message: h.Message, At: timePointer(m.LastHandoffEnd),
+		Outcome: v1alpha1.HandoffFailed, Message: h.Message, At: kube.TimePointer(m.LastHandoffEnd),
 	}
 	if h.Phase == status.Succeeded {
 		next.Outcome, next.Message = v1alpha1.HandoffSucceeded, ""

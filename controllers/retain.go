@@ -13,6 +13,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -87,7 +88,7 @@ func asksToRetain(mq *v1alpha1.MetadataQuorum, problem error) bool {
 			return false
 		}
 	}
-	mayBeCut := len(problem.Error()) >= maxNoteBytes
+	mayBeCut := len(problem.Error()) >= printable.NoteBytesMax
 	return !mayBeCut
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
@@ -190,7 +191,7 @@ func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
 	why := "its controller has not reported a status yet"
 	if c := resources.ReadRoute(live).Accepted(ours); c != nil {
 		if c.Status != metav1.ConditionTrue {
-			why = c.Reason + parenthesis(c.Message)
+			why = c.Reason + printable.Parenthesis(c.Message)
 		} else if resources.Current(live, want) {
 			return routeWorks
 		}

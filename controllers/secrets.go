@@ -16,6 +16,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
+	"github.com/kraft-operator/kraft-operator/controllers/internal/kube"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
@@ -105,7 +106,7 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 			"the quorum's Secrets exceed the limit of %d MiB at Secret %s: remove labels, annotations or keys that were added to them",
 			access.SecretsBytesMax>>20, name)}
 	}
-	if ownership(s.mq, secret) == ours {
+	if resources.OwnershipOf(s.mq, secret) == resources.Ours {
 		s.security.facts.Secrets[name] = resources.ReadSecret(s.mq, secret)
 	}
 	return nil
@@ -113,7 +114,7 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 
 // dropUnneeded removes from a Secret what the operator need not keep in memory.
 func dropUnneeded(s *scope, secret *corev1.Secret) {
-	own := ownership(s.mq, secret) == ours
+	own := resources.OwnershipOf(s.mq, secret) == resources.Ours
 	secret.Data = s.security.facts.NeededData(secret.Name, own, secret.Data)
 	if !own { // it is never written
 		secret.Annotations, secret.ManagedFields = nil, nil
@@ -159,7 +160,7 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (
 func (r *MetadataQuorumReconciler) refreshSecretVolumes(ctx context.Context, s *scope, members []int32) {
 	for _, p := range s.obs.Pods {
 		if slices.Contains(members, p.NodeID) && !s.security.unwritten(p.NodeID) {
-			_ = r.annotate(ctx, podOf(s.mq, p.Name), p.UID, v1alpha1.AnnotationWritten, s.security.facts.Now.UTC().Format(time.RFC3339Nano))
+			_ = r.annotate(ctx, kube.PodRef(s.mq, p.Name), p.UID, v1alpha1.AnnotationWritten, s.security.facts.Now.UTC().Format(time.RFC3339Nano))
 		}
 	}
 }
@@ -185,7 +186,7 @@ func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scope, w a
 
 func (r *MetadataQuorumReconciler) writeSecret(ctx context.Context, c client.Client, s *scope, w access.Write) (*corev1.Secret, error) {
 	live := s.security.live[w.Name]
-	if live != nil && ownership(s.mq, live) != ours {
+	if live != nil && resources.OwnershipOf(s.mq, live) != resources.Ours {
 		return nil, ownershipConflict(s.mq, "Secret", live)
 	}
 	// Copy the data: the response is decoded into it, and several Secrets share the same byte slices.

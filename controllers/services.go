@@ -45,7 +45,7 @@ func (r *MetadataQuorumReconciler) observeMemberServices(ctx context.Context, s 
 	s.services = map[int32]*corev1.Service{}
 	for i := range services.Items {
 		live := &services.Items[i]
-		if id, ok := resources.MemberOfService(s.mq, live); ok && ownership(s.mq, live) == ours {
+		if id, ok := resources.MemberOfService(s.mq, live); ok && resources.OwnershipOf(s.mq, live) == resources.Ours {
 			s.services[id] = live
 			found.Live = append(found.Live, plan.MemberService{NodeID: id, UID: live.UID, State: stateOf(live, resources.MemberService(s.mq, id))})
 		}

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/kraft-operator/kraft-operator/controllers/internal/printable"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
@@ -48,7 +49,7 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 		if !ok || s.obs.Now.Sub(w.read) >= warningPeriod {
 			w = warning{read: s.obs.Now}
 			if e := choose(r.eventsOf(ctx, s.mq.Namespace, uid)); e != nil {
-				w.word, w.sentence = e.Reason, shortNote(e.Note)
+				w.word, w.sentence = e.Reason, printable.Note(e.Note)
 			}
 		}
 		next[uid] = w
