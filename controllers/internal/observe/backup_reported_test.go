@@ -49,11 +49,11 @@ func (q *backedUpQuorum) reconcile(highWatermark int64, state *status.Backup) {
 	s.Obs.Claims[0].Mode = s.Obs.Want.Mode // so that only the backup causes warnings
 	s.Obs.Memory = observe.MemoryOf(s.Quorum)
 	s.Obs.Backup = plan.Backup{Wanted: true, Hash: "h"}
-	s.Answers = []*status.Member{{Role: poll.RoleLeader, HighWatermark: highWatermark, EpochStart: 100}}
+	s.ValidResponses = []*status.Member{{Role: poll.RoleLeader, HighWatermark: highWatermark, EpochStart: 100}}
 	if highWatermark == 0 {
 		s.Obs.Want.Hibernated = true
 		s.Obs.Pods, s.Obs.View = nil, nil
-		s.Answers = nil
+		s.ValidResponses = nil
 	}
 	if state != nil {
 		state.History = "c.w"

@@ -67,7 +67,7 @@ func (s *scope) checkConfigSupport() error {
 	if s.Obs.Revision.Invalid != "" {
 		return nil
 	}
-	for _, m := range s.Answers {
+	for _, m := range s.ValidResponses {
 		unsupported := resources.CheckSupport(s.Quorum, m)
 		if unsupported != nil && slices.ContainsFunc(s.Obs.Pods, func(p plan.Pod) bool {
 			return p.NodeID == m.NodeID && s.imageOf(p) == s.Image
