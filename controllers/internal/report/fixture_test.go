@@ -50,11 +50,14 @@ func forming(phases ...corev1.PodPhase) troubleChange {
 	return func(s *scope, responses []*status.Member) { fixture.Forming(&s.Obs, responses, phases...) }
 }
 
-// actOn executes a step against an API server that responds to every creation with this error, which may be nil.
+// actOn executes a step against an API server that responds to every creation and patch with this error, which may be nil.
 func actOn(t *testing.T, s *scope, step plan.Step, response error) act.Outcome {
 	t.Helper()
 	create := func(context.Context, client.WithWatch, client.Object, ...client.CreateOption) error { return response }
-	r := &act.Runner{Client: interceptor.NewClient(nil, interceptor.Funcs{Create: create})}
+	patch := func(context.Context, client.WithWatch, client.Object, client.Patch, ...client.PatchOption) error {
+		return response
+	}
+	r := &act.Runner{Client: interceptor.NewClient(nil, interceptor.Funcs{Create: create, Patch: patch}), Reader: &observe.Reader{}}
 	return r.Run(t.Context(), &s.Snapshot, step)
 }
 
