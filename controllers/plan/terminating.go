@@ -29,6 +29,14 @@ func (a SelectPod) traits(string) (impact, string) {
 	return optional, fmt.Sprintf("take Pod %s out of its member's Services", a.Pod)
 }
 
+// RejectionIsHarmless reports whether the operator only logs a rejection of this action. A Pod that stays in its
+// Services is gone in seconds anyway. A policy that is newer than the Pod may reject any patch of it, also during the
+// update that brings the Pods into line with that policy.
+func RejectionIsHarmless(a Action) bool {
+	selection, ok := a.(SelectPod)
+	return ok && !selection.Selected
+}
+
 // deselectPods takes the Pods that clients no longer need out of their Services.
 func deselectPods(o Observation) []Action {
 	var acts []Action
