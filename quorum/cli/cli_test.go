@@ -57,6 +57,7 @@ func TestBadInput(t *testing.T) {
 	}{
 		{[]string{"fromat"}, `quorum: unknown command "fromat" for "quorum"…`},
 		{[]string{"describe", "stauts"}, `quorum: unknown command "stauts" for "quorum describe"…`},
+		{[]string{"describe", "orders"}, `quorum: unknown command "orders" for "quorum describe"; first give a subcommand: replication or status`},
 		{[]string{"append", "", "value", "--bootstrap", closed}, "quorum: KEY is empty: a record needs a key"},
 		{[]string{"describe", "status"}, "quorum: --bootstrap-controller is missing: give HOST:PORT,… or set QUORUM_BOOTSTRAP_CONTROLLER"},
 		{[]string{"describe", "status", "--bootstrap-controller", "nowhere"}, `quorum: --bootstrap-controller "nowhere": expected HOST:PORT,…`},

@@ -101,7 +101,7 @@ func withSuggestion(cmd *cobra.Command, err error) error {
 	}
 	names := cmd.SuggestionsFor(args[0])
 	if len(names) == 0 {
-		return err
+		return withSubcommands(cmd, err)
 	}
 	err = fmt.Errorf("%w; did you mean %s?", err, strings.Join(names, " or "))
 	for _, sub := range cmd.Commands() {
@@ -110,6 +110,20 @@ func withSuggestion(cmd *cobra.Command, err error) error {
 		}
 	}
 	return err
+}
+
+// withSubcommands names the few subcommands of a command such as describe. The root has too many for one line.
+func withSubcommands(cmd *cobra.Command, err error) error {
+	if !cmd.HasParent() || !cmd.HasAvailableSubCommands() {
+		return err
+	}
+	var names []string
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			names = append(names, sub.Name())
+		}
+	}
+	return fmt.Errorf("%w; first give a subcommand: %s", err, strings.Join(names, " or "))
 }
 
 // OneArg requires exactly one argument.
