@@ -125,7 +125,7 @@ var _ = Describe("A rolling upgrade", func() {
 
 		By("checking the events")
 		eventuallyEvents(ctx, mq, "LeadershipTransferred").
-			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s$`)))
+			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s, in a handoff with EndQuorumEpoch$`)))
 		eventuallyEvents(ctx, mq, "RolloutStarted").Should(ConsistOf(HaveSuffix("it changes the image from " + imageA + " to " + imageB)))
 		eventuallyEvents(ctx, mq, "RolloutCompleted").Should(HaveLen(1))
 		expectSteadyState(ctx, op, mq)

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
@@ -58,6 +59,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod, 
 		}
 		fmt.Fprintln(w)
 	}
+	showHandoff(w, mq, time.Now())
 	showRevisions(w, s, revisions)
 	showDrainWaits(w, s.Drain, time.Now())
 	showBackup(w, s, time.Now())
@@ -97,6 +99,31 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum, members []corev1.Pod, 
 		}
 	}
 	return nil
+}
+
+// showHandoff says how the leader took over, if that was by a handoff.
+func showHandoff(w io.Writer, mq *v1alpha1.MetadataQuorum, now time.Time) {
+	s := &mq.Status
+	if s.Leader == nil || s.Rollout == nil {
+		return
+	}
+	h := s.Rollout.LastHandoff
+	if h == nil || h.Outcome != v1alpha1.HandoffSucceeded || h.ToEpoch != s.Leader.Epoch {
+		return
+	}
+
+	fmt.Fprintf(w, "%s handed off to it with EndQuorumEpoch", plan.PodName(mq.Name, h.From))
+	if h.At != nil {
+		fmt.Fprintf(w, " %s ago", duration.HumanDuration(max(now.Sub(h.At.Time), 0)))
+	}
+	if h.WriteGap != nil {
+		bound := ""
+		if h.MeasuredBy == "Successor" { // it did not see the start of the pause
+			bound = "at least "
+		}
+		fmt.Fprintf(w, ", and the quorum paused writes for %s%s", bound, h.WriteGap.Round(100*time.Microsecond))
+	}
+	fmt.Fprintln(w, ".")
 }
 
 // operatorName is the label app.kubernetes.io/name of the operator's Pods, and findOperator the command that lists them.

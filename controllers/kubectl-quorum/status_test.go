@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -58,5 +59,38 @@ func TestStatusShowsOutdatedCRDsOfAReadyQuorum(t *testing.T) {
 	var out strings.Builder
 	if err := showStatus(&out, mq, nil, nil); err != nil || !strings.Contains(out.String(), "apply the CRDs") {
 		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
+
+func TestStatusShowsTheHandoffToTheCurrentLeader(t *testing.T) {
+	const handedOff = "q-1 handed off to it with EndQuorumEpoch 2m ago"
+	now := time.Now()
+	for name, c := range map[string]struct {
+		change func(*v1alpha1.HandoffStatus)
+		want   string
+	}{
+		"measured by the old leader": {change: func(*v1alpha1.HandoffStatus) {}, want: handedOff + ", and the quorum paused writes for 47.2ms.\n"},
+		"measured by the successor": {
+			change: func(h *v1alpha1.HandoffStatus) { h.MeasuredBy = "Successor" },
+			want:   handedOff + ", and the quorum paused writes for at least 47.2ms.\n",
+		},
+		"not measured":       {change: func(h *v1alpha1.HandoffStatus) { h.WriteGap = nil }, want: handedOff + ".\n"},
+		"failed":             {change: func(h *v1alpha1.HandoffStatus) { h.Outcome = v1alpha1.HandoffFailed }},
+		"before an election": {change: func(h *v1alpha1.HandoffStatus) { h.ToEpoch-- }},
+	} {
+		h := &v1alpha1.HandoffStatus{
+			From: 1, To: 2, FromEpoch: 4, ToEpoch: 5, Outcome: v1alpha1.HandoffSucceeded, At: &metav1.Time{Time: now.Add(-2 * time.Minute)},
+			WriteGap: &metav1.Duration{Duration: 47_212_345}, MeasuredBy: "OldLeader",
+		}
+		c.change(h)
+		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q"}}
+		mq.Status.Leader = &v1alpha1.LeaderStatus{NodeID: 2, Epoch: 5}
+		mq.Status.Rollout = &v1alpha1.RolloutStatus{LastHandoff: h}
+
+		var out strings.Builder
+		showHandoff(&out, mq, now)
+		if out.String() != c.want {
+			t.Errorf("%s: got %q, want %q", name, &out, c.want)
+		}
 	}
 }
