@@ -33,6 +33,7 @@ const (
 	release0100 = "f1781825"
 	release0110 = "c0776bf6"
 	release0120 = "18336754"
+	release0130 = "e0e05608"
 )
 
 // weekly marks the operators between the first and the previous release. Only make test-operators
@@ -235,6 +236,7 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		Entry("from 0.9.0", release090, withBuild, slow, weekly),
 		Entry("from 0.10.0", release0100, withBuild, slow, weekly),
 		Entry("from 0.11.0", release0110, withBuild, slow, weekly),
-		Entry("from 0.12.0", release0120, withBuild, slow),
+		Entry("from 0.12.0", release0120, withBuild, slow, weekly),
+		Entry("from 0.13.0", release0130, withBuild, slow),
 	)
 })

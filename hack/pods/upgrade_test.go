@@ -37,6 +37,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.10.0", commit: "f1781825"},
 	{version: "0.11.0", commit: "c0776bf6"},
 	{version: "0.12.0", commit: "18336754"},
+	{version: "0.13.0", commit: "e0e05608"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.
