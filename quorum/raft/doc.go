@@ -9,22 +9,29 @@
 //
 //  1. Persist must be durable before any other work of the same Ready is done, so that a vote is never forgotten. If the
 //     write was slow, Persisted must be the next event.
-//  2. Truncate comes before Appends, and Appends before Flush. Flush and Verify run in the background, and the driver
-//     reports their results with Flushed and SnapshotVerified.
-//  3. Answers and Sends leave only after Persist, Install and the writes of rule 2. They need not wait for the fsync: the
-//     core holds back whatever depends on it.
+//  2. Truncate comes before Appends, and Appends before Flush. Install, Truncate and Lacks must be
+//     durable before the driver does the next field. EpochStart need not be, because the driver can
+//     read the epochs from the log after a restart. Flush and Verify run in the background, and the
+//     driver reports their results with Flushed and SnapshotVerified.
+//  3. Answers and Sends leave only after Persist and the writes of rule 2. They need not wait for
+//     the fsync of Appends: the core holds back whatever depends on it.
 //  4. After a Fatal the process exits without doing the other work of that Ready.
 //  5. The driver validates fetched bytes before it tells the core about them, and keeps them until the next Ready. It drops
 //     the bytes that this Ready does not refer to.
-//  6. Before sending to a destination whose previous request has no outcome yet, the driver closes that connection. So a
-//     connection has at most one outstanding request, and responses arrive in order. ApiVersions checks which member is at
-//     an address now, so it always uses a new connection.
+//  6. Before sending to a destination whose previous request has no outcome yet, the driver closes
+//     that connection. So a connection has at most one outstanding request, and responses arrive in
+//     order. ApiVersions checks which member is at an address now, so it always uses a new
+//     connection. The receiver gives each connection a ConnID of its own. Otherwise a leader could
+//     take an old Fetch for the confirmation of a Barrier, and serve a stale read.
 //  7. The driver may at any time snapshot records below Settled, ending at a batch boundary, and delete the log that a
 //     snapshot covers. It reports both, with SnapshotCreated and Cleaned.
 //  8. Messages that have already arrived are delivered before a Deadline that is due, so that a late wake-up does not look
 //     like a silent leader. A leader checks its check-quorum timer before any event by itself.
 //  9. The core assumes that no other process runs on a copy of its disk. A driver that checks this at start-up sets
 //     Config.HoldElections, and sends Hold{} when the check has passed.
+//  10. The driver responds to ApiVersions itself, with Config.KRaft, or with no range if
+//     Config.ObserverOnly is set. The core would respond with an error, and no leader could then
+//     add this replica as a voter.
 //
 // The core knows positions (offset, epoch, size), never payload bytes. It has no clock, socket, disk, goroutine or logger.
 // It is deterministic: all randomness comes from Config.Rand, and it never iterates over a map.
@@ -32,8 +39,11 @@
 // # Guarantees
 //
 //   - An epoch has at most one leader. A replica votes once per epoch, and persists the vote before it responds.
-//   - A record is committed when it is on the disks of a majority of the newest voter set, together with the first record
-//     of the leader's epoch. Committed records are never truncated: a follower leaves a leader that asks for that.
+//   - A record is committed when it is on the disks of a majority of the voters, together with the
+//     first record of the leader's epoch. The voters are the last set in the leader's log at that
+//     moment, even if that set is not committed. One Ready can report a commit under one set, and
+//     append the next set.
+//   - Committed records are never truncated: a follower leaves a leader that asks for that.
 //   - Only flushed records count: for the leader's share in the high watermark, for the offset in a Fetch (except on
 //     observer-only replicas, which never count), and for acknowledging a write.
 //   - At most one batch group (8 MiB) is unsynced, so that recovery can tell a torn tail from corruption.
@@ -109,12 +119,14 @@
 //
 // # Reading order
 //
-// types.go, event.go, ready.go and config.go are the API. node.go is the main loop, and roles.go has every role
-// transition. Then read timeouts.go, election.go, failover.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
-// replicate.go and linger.go (leader), history.go (log divergence), snapshot.go, watermark.go (commit rule), propose.go
-// (writes), voters.go (voter sets), membership.go, newcomer.go and changevoters.go (their changes on the leader), join.go (on
-// followers), handoff.go, leave.go, drain.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk
-// rollbacks) and limits.go.
+// types.go, event.go, ready.go and config.go are the API, with the event ChangeVoters in
+// changevoters.go. node.go is the main loop, and roles.go has every role transition. Then read
+// timeouts.go, election.go, failover.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go
+// (follower), replicate.go and linger.go (leader), history.go (log divergence), snapshot.go,
+// watermark.go (commit rule), propose.go (writes), voters.go (voter sets), membership.go,
+// newcomer.go and changevoters.go (their changes on the leader), join.go (on followers),
+// handoff.go, leave.go, drain.go, conn.go (requests in flight), discovery.go (where requests go),
+// rollback.go (disk rollbacks) and limits.go.
 //
 // testdata/scripts holds golden scripts, each with one scenario. Start with election, prevote, fast_failover,
 // divergence_two_epochs and handoff_three_voters. The ids in their names

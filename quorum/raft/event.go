@@ -276,7 +276,7 @@ type (
 		Voter     ReplicaKey
 	}
 	// ApiVersionsRequest probes an endpoint, for example before it enters the voter set. A Node sends this
-	// request, but does not serve it.
+	// request, but the driver serves it (doc.go, rule 10).
 	ApiVersionsRequest struct{}
 	// DescribeQuorumRequest asks the leader for every replica's progress (KIP-836). A Node serves this
 	// request, but never sends it.

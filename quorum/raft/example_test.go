@@ -24,8 +24,19 @@ type driver struct {
 	proposed map[raft.RequestID]string
 	acked    map[raft.RequestID]int64 // offsets of committed proposals
 
+	conns map[raft.NodeID]*conn // by the ID of the destination
+
 	generation uint64 // of the newest truncation
 }
+
+// conn is a connection from one driver to another.
+type conn struct {
+	id   raft.ConnID
+	busy bool // its last request has no outcome yet
+}
+
+// kraft is the range of kraft.version that all nodes support.
+var kraft = raft.VersionRange{Max: 1}
 
 func (d *driver) end() int64 {
 	if len(d.log) == 0 {
@@ -36,11 +47,12 @@ func (d *driver) end() int64 {
 
 // network carries messages between the drivers. Its clock advances when there is nothing else to do.
 type network struct {
-	now     raft.Instant
-	drivers []*driver // by node id
-	lastID  raft.RequestID
-	waiting map[raft.RequestID]func(answer any, records []record) // peers that wait for an answer
-	queue   []func()                                              // messages under way
+	now      raft.Instant
+	drivers  []*driver // by node id
+	lastID   raft.RequestID
+	lastConn raft.ConnID
+	waiting  map[raft.RequestID]func(answer any, records []record) // peers that wait for an answer
+	queue    []func()                                              // messages under way
 }
 
 // step applies one event to a node and does the resulting work, in the order of Ready's fields.
@@ -52,7 +64,7 @@ func (w *network) step(id raft.NodeID, event raft.Event) {
 		panic(ready.Fatal.Message)
 	}
 	// 1. ready.Persist: a real driver writes it to disk, and syncs, before it goes on.
-	// 2. The log.
+	// 2. The log. A real driver also syncs a truncation and ready.Lacks before it goes on.
 	if t := ready.Truncate; t != nil {
 		d.log = slices.DeleteFunc(d.log, func(r record) bool { return r.LastOffset >= t.Offset })
 		d.generation = t.Generation
@@ -98,9 +110,19 @@ func (w *network) answer(d *driver, a raft.Answer) {
 }
 
 func (w *network) send(from raft.NodeID, s raft.Send) {
-	w.lastID++
-	id, to := w.lastID, raft.NodeID(s.To.Port)
-	w.waiting[id] = func(answer any, records []record) {
+	d, to := w.drivers[from], raft.NodeID(s.To.Port)
+	_, isProbe := s.Request.(raft.ApiVersionsRequest)
+
+	// Rule 6: a request never follows one without an outcome on the same connection.
+	c := d.conns[s.To.ID]
+	if c == nil || c.busy || isProbe {
+		w.lastConn++
+		c = &conn{id: w.lastConn}
+		d.conns[s.To.ID] = c
+	}
+	c.busy = true
+
+	respond := func(answer any, records []record) {
 		if f, ok := answer.(raft.FetchResponse); ok {
 			f.Batches = nil
 			for _, r := range records {
@@ -109,12 +131,23 @@ func (w *network) send(from raft.NodeID, s raft.Send) {
 			answer = f
 		}
 		w.queue = append(w.queue, func() {
-			w.drivers[from].fetched[s.Correlation] = records
+			if d.conns[s.To.ID] != c { // the connection is closed
+				return
+			}
+			c.busy = false
+			d.fetched[s.Correlation] = records
 			w.step(from, raft.Outcome{Correlation: s.Correlation, Response: answer.(raft.Response)})
 		})
 	}
+
 	w.queue = append(w.queue, func() {
-		w.step(to, raft.Inbound{ID: id, Conn: raft.ConnID(1 + from), Request: s.Request})
+		if isProbe { // rule 10: the receiver's driver responds, and not its node
+			respond(raft.ApiVersionsResponse{KRaft: &kraft}, nil)
+			return
+		}
+		w.lastID++
+		w.waiting[w.lastID] = respond
+		w.step(to, raft.Inbound{ID: w.lastID, Conn: c.id, Request: s.Request})
 	})
 }
 
@@ -146,7 +179,7 @@ func Example() {
 		voters = append(voters, raft.Voter{
 			Key:       raft.ReplicaKey{ID: raft.NodeID(id), DirectoryID: raft.UUID{15: byte(1 + id)}},
 			Endpoints: []raft.Endpoint{{Name: "CONTROLLER", Host: "node", Port: uint16(id)}},
-			KRaft:     raft.VersionRange{Max: 1},
+			KRaft:     kraft,
 		})
 	}
 	set, err := raft.NewVoterSet(voters...)
@@ -172,6 +205,7 @@ func Example() {
 		}
 		w.drivers = append(w.drivers, &driver{
 			node: node, fetched: map[raft.Correlation][]record{}, proposed: map[raft.RequestID]string{}, acked: map[raft.RequestID]int64{},
+			conns: map[raft.NodeID]*conn{},
 		})
 	}
 

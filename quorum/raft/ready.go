@@ -12,11 +12,12 @@ type Ready struct {
 	Chunk      *Chunk          // add these bytes to the snapshot download
 	Verify     bool            // verify and fsync the download in the background, then report SnapshotVerified
 	Install    *Install        // install the verified download
-	Truncate   *Truncate       // cut the log
-	EpochStart *OffsetAndEpoch // record in the log's epoch index that a new leader's epoch begins here
+	Truncate   *Truncate       // cut the log, durably
+	EpochStart *OffsetAndEpoch // record in the log's epoch index that a new leader's epoch begins here; need not be durable
 	Appends    []Append        // in order
 	// Lacks is a committed position that the log has not reached, or zero once the log has. The driver stores
-	// it durably, and passes it back in LogState.Lacks after a restart.
+	// it durably before Answers and Sends leave, and passes it back in LogState.Lacks after a restart. If the
+	// disk is full it may go on without that, because the Node remembers the position while it runs.
 	Lacks   *OffsetAndEpoch
 	Flush   bool // fsync the log in the background, then report Flushed; at most one flush is outstanding
 	Answers []Answer
