@@ -22,6 +22,11 @@ const (
 	rushRate   = 20 * memnet.MbitPerSecond
 	rushBytes  = 768 << 10 // of a large value
 	rushValues = 8         // large values in the log at the start
+
+	// linkTestTime is what the scheduler takes from the voters when its evidence of a full link has
+	// expired: one round with another turn, and one in which those bytes drain. The new evidence
+	// then outlasts the write. See internal/schedule/link.go.
+	linkTestTime = 2 * 100 * time.Millisecond
 )
 
 // rush is a quorum with large values, from which observers and Tables copy while a client keeps writing.
@@ -176,9 +181,13 @@ func (r *rush) finish(wantElections int32) {
 	if elections != wantElections || copies > 1.1 {
 		r.t.Errorf("%d elections and %.2f copies for each receiver, want %d and at most 1.1", elections, copies, wantElections)
 	}
-	// A small write waits for no large response, and a large one only for the followers' two copies.
-	if one := rushRate.Time(rushBytes); r.longestSmall > one || r.longestLarge > 3*one {
-		r.t.Errorf("a small write took %v and a large one %v, while one copy takes %v", r.longestSmall, r.longestLarge, one)
+
+	// A small write waits for no large response. A large one shares the link three ways: between the
+	// two followers, and the one older transfer that the scheduler does not pause. More transfers
+	// send only while the scheduler tests the link.
+	one := rushRate.Time(rushBytes)
+	if largeMax := 3*one + linkTestTime; r.longestSmall > one || r.longestLarge > largeMax {
+		r.t.Errorf("a small write took %v and a large one %v, want at most %v and %v", r.longestSmall, r.longestLarge, one, largeMax)
 	}
 }
 
