@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -40,5 +41,22 @@ func TestInvariantsAreDocumented(t *testing.T) {
 	checked, told := found(`violate\("(\w+)"`, code.String()), found("(?m)^\\| `([A-Z]\\w+)` \\|", page)
 	if !slices.Equal(checked, told) {
 		t.Errorf("invariants of the code:\n%v\nof the page:\n%v", checked, told)
+	}
+}
+
+func TestNumberOfArrangedBugsIsDocumented(t *testing.T) {
+	bugs, arranged := slices.Concat(driverBugs, coreBugs), 0
+	for _, b := range bugs {
+		if b.arrange != nil || (b.plant != nil && b.plant().script != nil) {
+			arranged++
+		}
+	}
+
+	page, err := os.ReadFile("../../docs/testing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := fmt.Sprintf("%d of the %d bugs", arranged, len(bugs)); !strings.Contains(string(page), want) {
+		t.Errorf("docs/testing.md does not say that %q have a plan of their own", want)
 	}
 }

@@ -22,6 +22,15 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 		arrange: func(p *plan) { p.relays, p.clients, p.think, p.loss = true, 4, 20e6, 0.05 },
 	},
 	{
+		name: "a Fetch that was sent before a read confirms its barrier", within: 60, finds: []string{"Linearizable"},
+		edits: []edit{{
+			"raft/replicate.go", "	if p.answered > 0 && p.conn == in.Conn {\n",
+			"	if BUG {\n		p.confirmed = l.clock\n	}\n	if p.answered > 0 && p.conn == in.Conn {\n",
+		}},
+		plant:   func() *plant { return &plant{script: staleFetches} },
+		arrange: staleFetchPlan, // 2000 ordinary seeds miss it
+	},
+	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
 		ignored: []string{"EpochStartFirst", "OneChangeAtATime"},
 		edits: []edit{
