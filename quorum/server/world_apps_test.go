@@ -347,6 +347,7 @@ func (c *clientWorld) newRecords(rng *mathrand.Rand, keys []worldKey) (records [
 		}
 		if r.Value != nil && c.largeValues && rng.IntN(2) == 0 {
 			r.Value = append(r.Value, bytes.Repeat([]byte{' '}, 40_000)...)
+			c.largeBytes.Add(int64(len(r.Value)))
 		}
 		records = append(records, r)
 	}

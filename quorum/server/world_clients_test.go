@@ -35,6 +35,9 @@ type clientWorld struct {
 	apps        []*worldApp
 	history     *worldHistory
 
+	slowMembers []*worldMember // they send at slowLinkRate
+	largeBytes  atomic.Int64   // the size of all large values so far
+
 	repairs       []worldRepair
 	faulty        map[*worldMember]bool // the members that are down, stopping or hung
 	faultsEnded   atomic.Bool
@@ -63,6 +66,8 @@ const (
 	recoverWithin = 35 * time.Second
 	// A standby waits a minute for a member that restarts, and is reviewed at least once a minute (ADR 61).
 	standbyWithin = 2*time.Minute + 10*time.Second
+
+	slowLinkRate = memnet.MiBPerSecond
 )
 
 // worldCompactions are the members' settings for snapshots. Each keeps a committed record in the log for longer than
@@ -148,7 +153,11 @@ func newClientWorld(w *world) *clientWorld {
 	for _, m := range c.members {
 		m.Properties = append(m.Properties, strings.Fields(settings)...)
 		m.Launch = c.history.recording(m)
-		w.net.SetRate(m.IP, pick(w, []memnet.Rate{0, 0, memnet.MiBPerSecond}))
+		if pick(w, []bool{false, false, true}) {
+			w.logf("%v has a slow link", m)
+			w.net.SetRate(m.IP, slowLinkRate)
+			c.slowMembers = append(c.slowMembers, m)
+		}
 	}
 
 	for _, role := range worldRoles {
@@ -390,20 +399,25 @@ func (c *clientWorld) misroute(m, other *worldMember, d time.Duration) {
 // checkRecovery checks that the calls of all applications succeed again. Their Tables must then get a write without a call of
 // their own, and have a standby.
 func (c *clientWorld) checkRecovery() {
-	ended := time.Now()
+	ended, sent := time.Now(), c.sentOnSlowLinks()
 	within := func(limit time.Duration, what string, problem func(*worldApp) string) bool {
-		for ; time.Since(ended) < limit; time.Sleep(100*time.Millisecond + time.Since(ended)/20) {
+		for ; ; time.Sleep(100*time.Millisecond + time.Since(ended)/20) {
+			took, transfers := time.Since(ended), c.transferTime(sent)
 			if !slices.ContainsFunc(c.apps, func(a *worldApp) bool { return problem(a) != "" }) {
-				c.logf("%s %v after the faults", what, time.Since(ended))
+				c.logf("%s %v after the faults, with %v for transfers", what, took, transfers)
 				return true
 			}
-		}
-		for _, a := range c.apps {
-			if why := problem(a); why != "" {
-				c.errorf("%v after the faults, %v %s; the quorum: %q", limit, a, why, c.unready())
+			if took < limit+transfers {
+				continue
 			}
+
+			for _, a := range c.apps {
+				if why := problem(a); why != "" {
+					c.errorf("%v after the faults, %v %s; the quorum: %q", took, a, why, c.unready())
+				}
+			}
+			return false
 		}
-		return false
 	}
 
 	if !within(recoverWithin, "all calls succeed", (*worldApp).failingCalls) {
@@ -426,4 +440,38 @@ func (c *clientWorld) checkRecovery() {
 		limit += time.Minute // the wait for a member that was scaled down starts again when a Table moves
 	}
 	within(limit, "all standbys are back", (*worldApp).missingStandby)
+}
+
+// sentOnSlowLinks returns the bytes that each host has got from the members with a slow link.
+func (c *clientWorld) sentOnSlowLinks() map[netip.Addr]int64 {
+	sent := map[netip.Addr]int64{}
+	for _, m := range c.slowMembers {
+		for _, ip := range c.hosts() {
+			sent[ip] += c.net.SentTo(m.IP, ip)
+		}
+	}
+	return sent
+}
+
+// transferTime returns how long the slow links have been busy since an earlier result of
+// sentOnSlowLinks. Receivers share a link, so the last one may have to wait for all others. A reader
+// that is stuck gains no time on an idle link. Nor does one that loads again and again, because only
+// one copy of the large values counts for each member, Table and Log.
+func (c *clientWorld) transferTime(before map[netip.Addr]int64) time.Duration {
+	copies := map[netip.Addr]int64{}
+	for _, m := range c.members {
+		copies[m.IP] = 1
+	}
+	for _, a := range c.apps {
+		copies[a.ip] = int64(a.tables)
+		if a.hasLog {
+			copies[a.ip]++
+		}
+	}
+
+	var bytes int64
+	for ip, sent := range c.sentOnSlowLinks() {
+		bytes += min(sent-before[ip], copies[ip]*c.largeBytes.Load())
+	}
+	return slowLinkRate.Time(bytes)
 }
