@@ -53,7 +53,7 @@ func (o Options) credentials(client *http.Client, sent *secrets) (login, error) 
 	case o.env(accessKeyID) != "":
 		return login{Credentials: credentials.NewStaticV4(o.env(accessKeyID), o.env(secretAccessKey), o.env(sessionTokenName))}, nil
 	case tokenFile != "":
-		return login{Credentials: credentials.New(&credentials.STSWebIdentity{
+		return loginAt("the AWS token service (AWS_WEB_IDENTITY_TOKEN_FILE)", &credentials.STSWebIdentity{
 			Client: client, STSEndpoint: o.stsEndpoint(), RoleARN: o.env("AWS_ROLE_ARN"),
 			GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
 				token, err := vfs.ReadFile(o.FS, tokenFile)
@@ -61,15 +61,20 @@ func (o Options) credentials(client *http.Client, sent *secrets) (login, error) 
 				sent.add("web identity", text)
 				return &credentials.WebIdentityToken{Token: text}, err
 			},
-		})}, nil
+		}), nil
 	}
 	// If one of the container variables is set (EKS Pod Identity, ECS), the IAM provider asks only the
 	// address in that variable.
 	iam := &credentials.IAM{Client: client}
 	iam.Container.CredentialsFullURI = o.env("AWS_CONTAINER_CREDENTIALS_FULL_URI")
 	iam.Container.CredentialsRelativeURI = o.env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-	if iam.Container.CredentialsFullURI != "" || iam.Container.CredentialsRelativeURI != "" || o.InstanceRole {
-		return login{Credentials: credentials.New(iam)}, nil
+	switch {
+	case iam.Container.CredentialsRelativeURI != "":
+		return loginAt("the ECS agent (AWS_CONTAINER_CREDENTIALS_RELATIVE_URI)", iam), nil
+	case iam.Container.CredentialsFullURI != "":
+		return loginAt("the EKS Pod Identity agent (AWS_CONTAINER_CREDENTIALS_FULL_URI)", iam), nil
+	case o.InstanceRole:
+		return loginAt("the machine's metadata service (--instance-role)", iam), nil
 	}
 	if profile := o.profile(); profile != nil {
 		return o.profileLogin(profile, client)
@@ -92,6 +97,25 @@ func (o Options) stsEndpoint() string {
 		endpoint = "https://sts." + region + ".amazonaws.com"
 	}
 	return cmp.Or(o.env("AWS_ENDPOINT_URL_STS"), endpoint)
+}
+
+// serverCredentials names the server that has failed to provide credentials. The S3 client may
+// report only an HTTP status, which looks like the bucket's response.
+type serverCredentials struct {
+	credentials.Provider
+	server string
+}
+
+func loginAt(server string, provider credentials.Provider) login {
+	return login{Credentials: credentials.New(serverCredentials{Provider: provider, server: server})}
+}
+
+func (s serverCredentials) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	value, err := s.Provider.RetrieveWithCredContext(cc)
+	if err != nil {
+		return value, fmt.Errorf("get credentials from %s: %w", s.server, err)
+	}
+	return value, nil
 }
 
 // directoryCredentials rereads its files every minute, so that a rotated Secret needs no restart.

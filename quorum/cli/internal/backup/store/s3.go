@@ -191,10 +191,23 @@ func (s *s3) useRegion(region string) error {
 func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 	// Content-MD5 is the one checksum that all servers accept, and buckets with object lock require one.
 	o := minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true, ServerSideEncryption: s.sse}
-	return s.explain(s.do(func(c *minio.Client) error {
+	err := s.do(func(c *minio.Client) error {
 		_, err := c.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), o)
 		return err
-	}))
+	})
+	if refused := minio.ToErrorResponse(err).StatusCode != 0; !refused {
+		return s.explain(err)
+	}
+
+	// An earlier upload may have arrived although its response was lost, and a locked bucket refuses
+	// to replace that object. Providers use different error codes for that.
+	switch stored, getErr := s.Get(ctx, name); {
+	case getErr != nil:
+		return s.explain(err)
+	case !bytes.Equal(stored, data):
+		return fmt.Errorf("%w; %s exists with other content: restart the backup, which starts a new chain", s.explain(err), name)
+	}
+	return nil
 }
 
 func (s *s3) Get(ctx context.Context, name string) ([]byte, error) {

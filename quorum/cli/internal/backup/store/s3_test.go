@@ -213,6 +213,36 @@ func TestErrorsNameTheCauseButNoCredential(t *testing.T) {
 	}
 }
 
+func TestAnErrorOfTheCredentialsNamesTheirSource(t *testing.T) {
+	for _, name := range []string{
+		"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+		"AWS_CONTAINER_AUTHORIZATION_TOKEN", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+	} {
+		t.Setenv(name, "") // the client reads these from the process
+	}
+
+	for source, env := range map[string]map[string]string{
+		"the EKS Pod Identity agent": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1/credentials"},
+		"the AWS token service":      {"AWS_WEB_IDENTITY_TOKEN_FILE": "/secret/token", "AWS_ENDPOINT_URL_STS": "http://sts.test"},
+	} {
+		withMock(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) }, func(t *testing.T, mock Options) {
+			o := options(t, env, map[string]string{"token": "jwt"})
+			o.Endpoint, o.Dial = mock.Endpoint, mock.Dial
+			s := open(t, "s3://backups/orders", o)
+			wantError(t, s.List(t.Context(), nil), "get credentials from "+source)
+			wantError(t, s.Put(t.Context(), "a", nil), "get credentials from "+source)
+		})
+	}
+}
+
+func TestARefusedUploadOfAnUnreadableObjectFails(t *testing.T) {
+	withMock(t, func(w http.ResponseWriter, r *http.Request) {
+		refuse(w, http.StatusForbidden, "AccessDenied", "No "+r.Method)
+	}, func(t *testing.T, o Options) {
+		wantError(t, open(t, "s3://backups", o).Put(t.Context(), "a", nil), "No PUT")
+	})
+}
+
 func TestCredentialsInAURLAreNotRepeated(t *testing.T) {
 	for _, location := range []string{
 		"s3://id:hunter2@bucket/orders", "s3://id:a/hunter2@bucket", "s3://hunter2@bucket", "https://id:hunter2@host/bucket",

@@ -20,7 +20,8 @@ import (
 // Store holds objects by name. Names are relative to the store's location and separated by slashes. All methods are safe for
 // concurrent use.
 type Store interface {
-	// Put stores an object atomically and durably. Storing the same name and data again is harmless.
+	// Put stores an object atomically and durably. Storing the same name and data again is
+	// harmless, and succeeds even in a bucket that refuses to replace objects.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns an object. The error for a missing object matches fs.ErrNotExist, and a refusal fs.ErrPermission.
 	Get(ctx context.Context, name string) ([]byte, error)
