@@ -248,7 +248,7 @@ func (c *Chain) load(ctx context.Context, s store.Store) {
 	for c.damage == nil && c.intact < len(c.log) {
 		switch number := int(c.log[c.intact].number); {
 		case number > c.intact:
-			c.damage = damaged(fmt.Sprintf("%s/log/%06d-*", c.path(), c.intact), "is missing")
+			c.damage = damaged(fmt.Sprintf("%s/log/%06d-*", c.path(), c.intact), isMissing)
 		case number < c.intact:
 			c.intact--
 			c.damage = damaged(fmt.Sprintf("%s/log/%06d-*", c.path(), number), "exists twice")
@@ -269,7 +269,7 @@ func (c *Chain) loadManifest(ctx context.Context, s store.Store) error {
 	c.firstFetch = fetchOutcome(err)
 	switch {
 	case c.log[0].number != 0:
-		return damaged(c.path()+"/log/000000-* (the manifest)", "is missing")
+		return damaged(c.path()+"/log/000000-* (the manifest)", isMissing)
 	case err != nil:
 		return err
 	case o.Manifest == nil:
@@ -322,9 +322,9 @@ func (h *History) Span() Span {
 	return Span{h.Chains[0].From, last.To}
 }
 
-// oldestReadable returns the start of the first chain that has a readable manifest.
+// oldestReadable returns the start of the first chain that has its base and a readable manifest.
 func (h *History) oldestReadable() time.Time {
-	first := slices.IndexFunc(h.Chains, func(c *Chain) bool { return c.manifest != nil })
+	first := slices.IndexFunc(h.Chains, func(c *Chain) bool { return c.manifest != nil && !c.lostBeginning() })
 	return h.Chains[max(first, 0)].From
 }
 

@@ -173,7 +173,7 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 	i := slices.IndexFunc(catalog.chains, func(c *Chain) bool { return c.path() == w.path() })
 	objects := int(want.last.number) + 1
 	if i < 0 || catalog.chains[i].intact < objects {
-		missing := damaged(w.path()+"/"+want.last.name(), "is missing")
+		missing := damaged(w.path()+"/"+want.last.name(), isMissing)
 		if i >= 0 {
 			missing = cmp.Or(catalog.chains[i].damage, missing)
 		}
@@ -196,6 +196,9 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 // Verify restores a whole chain into dir, which it then removes. It reads every object of the chain.
 func (c *Catalog) Verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.FS, dir string, progress func(done, total int64)) error {
 	_, err := c.verify(ctx, chain, keys, fsys, dir, progress)
+	if c.history(chain.history).mayBeExpiring(chain) {
+		return fmt.Errorf("%w; %s, and verify only the latest point", err, lifecycleAdvice)
+	}
 	return err
 }
 
@@ -228,10 +231,20 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 			problem = fmt.Errorf("it %w", err)
 		}
 		// An expired chain may be partly deleted, and a lifecycle rule may archive a chain. Neither is a problem.
-		if problem != nil && !p.expired(c) && !isStoreError(problem) {
-			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its directory", c.path(), problem)
+		if problem == nil || p.expired(c) || isStoreError(problem) {
+			continue
 		}
+
+		advice := "repair it, or delete its directory"
+		if own.mayBeExpiring(c) {
+			if p.Retention == 0 { // the user leaves the expiry to the bucket
+				continue
+			}
+			advice += "; " + lifecycleAdvice
+		}
+		finding = fmt.Errorf("the older chain %s cannot be restored: %w; %s", c.path(), problem, advice)
 	}
+
 	points, err := catalog.Choose(ctx, Request{Proof: Listed, owner: p.Owner}, keys)
 	if err == nil {
 		_, err = jump(points[0], catalog.chains)

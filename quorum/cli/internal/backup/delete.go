@@ -2,7 +2,9 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -90,7 +92,9 @@ func (p *process) deleteExpired(ctx context.Context, catalog *Catalog, checked *
 		if hidden || c.end().Compare(checked.end()) > 0 {
 			continue
 		}
-		if err := catalog.Delete(ctx, c); err != nil {
+		if err := catalog.Delete(ctx, c); errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("%w; %s", err, lifecycleAdvice)
+		} else if err != nil {
 			return err
 		}
 		deleted := func(other *Chain) bool { return other == c }

@@ -18,7 +18,7 @@
 //
 // Format: object.go, keys.go. The restore point: catalog.go, choose.go, rules.go, and what they read: facts.go, histories.go,
 // hole.go, unreadable.go. Restore: plan.go, jump.go, replay.go, restore.go.
-// Backup: observer.go, chain.go, run.go, check.go, delete.go, health.go.
+// Backup: observer.go, chain.go, run.go, check.go, lifecycle.go, delete.go, health.go.
 // docs/adr/0029-an-observer-takes-the-backup-and-a-restore-creates-a-new-quorum.md has the decisions.
 //
 // Do not rely on this package: it may change with any release.

@@ -92,6 +92,9 @@ type DamageError struct {
 	WrongKey        bool // the object may be intact, but the given keys do not fit it
 }
 
+// isMissing is the Problem of an object that does not exist.
+const isMissing = "is missing"
+
 func (e *DamageError) Error() string { return e.Object + " " + e.Problem }
 
 func damaged(name, problem string, args ...any) error {
@@ -167,7 +170,7 @@ func fetchOnce(ctx context.Context, s store.Store, name string) (*object, error)
 	defer cancel()
 	data, err := s.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damaged(name, "is missing")
+		return nil, damaged(name, isMissing)
 	} else if err != nil {
 		return nil, &StoreError{Operation: "get", Object: name, Err: fmt.Errorf("%s: %w", name, err)}
 	}

@@ -1,0 +1,29 @@
+package backup
+
+import "errors"
+
+// A bucket's lifecycle rule expires each object by its own age. It therefore takes the beginning of
+// the oldest chain first, and leaves the rest of that chain for as long as the chain was written.
+
+const lifecycleAdvice = "if a lifecycle rule expires the bucket's objects, " +
+	"set the backup's retention to 0s (--retention, or retention in the resource)"
+
+// lostBeginning reports whether the chain's manifest or a part of its base does not exist.
+func (c *Chain) lostBeginning() bool {
+	damage, ok := errors.AsType[*DamageError](c.damage)
+	return ok && damage.Problem == isMissing && c.intact == 0
+}
+
+// mayBeExpiring reports whether a lifecycle rule would explain a chain's damage: the chain and all
+// older ones have lost their beginning. The newest chain never counts, because it has no successor.
+func (h *History) mayBeExpiring(c *Chain) bool {
+	for _, older := range h.Chains[:len(h.Chains)-1] {
+		if !older.lostBeginning() {
+			return false
+		}
+		if older == c {
+			return true
+		}
+	}
+	return false
+}
