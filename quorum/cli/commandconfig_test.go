@@ -14,7 +14,7 @@ func TestHintsWhenOnlyOneSideUsesTLS(t *testing.T) {
 		{"backup run", closed + ": the listener requires TLS", "set --access-file"},
 		{"get --command-config old.properties", closed, "if this quorum has no TLS, do not use old.properties"},
 		{"put --command-config old.properties", closed + ": use the CLIENT address of a member", "if this quorum has no TLS"},
-		{"get --command-config old.properties", closed + busy + ", or set TableOptions.KeepTrying", busy + "; if this"},
+		{"get --command-config old.properties", closed + busy, "; if this quorum has no TLS"},
 		{"get", closed, ""},
 	} {
 		cmd, flags, err := newRoot(&Env{}).Find(strings.Fields(test.line))

@@ -134,6 +134,9 @@ func (c *Client) handshake(ctx context.Context, k *conn) (err error) {
 		k.responded()
 		return nil
 	}
+	if isCertificateAlert(err) { // with TLS 1.3 it arrives in place of the first response
+		return c.explainAlert(err)
+	}
 	if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, k.dialed) {
 		return errWantsTLS
 	}

@@ -16,7 +16,8 @@
 //
 //  1. One connection: client.go has the settings and single requests, and security.go has TLS and the login.
 //  2. All connections of a Client: session.go, whose comment lists its files, finds the leader and pools connections.
-//  3. Retries: requester.go repeats a request at the leader, and monitor.go detects a lack of progress.
+//  3. Retries: requester.go repeats a request at the leader, monitor.go detects a lack of progress, and refusal.go tells
+//     wrong settings from an outage.
 //  4. Reading: reader.go fetches, and history.go detects another log. reader_state.go has the states in which reader_route.go
 //     and reader_move.go choose the member.
 //  5. Writing: writer.go sends one batch with its retries.

@@ -137,13 +137,13 @@ func (l *Log) Ping(ctx context.Context) error {
 	case errors.Is(context.Cause(ctx), ErrClosed):
 		return ErrClosed
 	case expired(ctx):
-		return errors.New("the time is up: use the CLIENT address of a member")
+		err = errors.New("the time is up: use the CLIENT address of a member")
 	case errors.Is(err, errClosed):
-		return errors.New("the connection was closed: use the CLIENT address of a member; or " + busyAdvice)
+		err = errors.New("the connection was closed: use the CLIENT address of a member; or " + busyAdvice)
 	case wasClosed(err):
-		return fmt.Errorf("%w; %s", err, busyAdvice)
+		err = fmt.Errorf("%w; %s", err, busyAdvice)
 	}
-	return err
+	return s.withRefusal(err)
 }
 
 // SilenceError is the cause of a context that WithSilence has canceled.

@@ -3,18 +3,15 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -154,7 +151,17 @@ func (q *requester) interrupted(ctx context.Context, last error) error {
 	} else if errors.Is(err, context.Canceled) {
 		return err
 	}
-	why := cmp.Or(q.lastError(), last)
+
+	err = q.withReason(err, cmp.Or(q.lastError(), last))
+	// Once a member has served the session, a refusal's code could be taken for the outcome of a write.
+	if !q.session.currentTrouble().served {
+		return q.session.withRefusal(err)
+	}
+	return err
+}
+
+// withReason adds to a timeout that there is no leader, and why, which may be nil.
+func (q *requester) withReason(err, why error) error {
 	if q.session.currentTrouble().leaderless {
 		err = fmt.Errorf("%w: %w", err, ErrNoLeader)
 	} else if _, rejected := errors.AsType[*Error](why); rejected {
@@ -171,14 +178,8 @@ func permanent(err error) bool {
 	if isWrongServer(err) {
 		return false
 	}
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Code == raft.UnknownTopicOrPartition || !kerr.IsRetriable(kerr.ErrorForCode(int16(e.Code)))
-	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return true
-	}
-	return slices.ContainsFunc([]error{errWantsTLS, errNotClientListener, ErrNoConditions, ErrLogChanged, errUnreadable, errNotKeyed},
-		func(target error) bool { return errors.Is(err, target) })
+	final := []error{errNotClientListener, ErrNoConditions, ErrLogChanged, errUnreadable, errNotKeyed}
+	return isRejection(err) || slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) })
 }
 
 // logOffset is an offset, together with the cluster id and leader epoch in which it is known to be part of

@@ -62,9 +62,6 @@ type wrongServerError struct{ cause error }
 func (e *wrongServerError) Error() string { return e.cause.Error() }
 func (e *wrongServerError) Unwrap() error { return e.cause }
 
-// AtOneAddress lets the commands tell this error from the same failure at all addresses.
-func (*wrongServerError) AtOneAddress() {}
-
 // blameAddress keeps the failure of a new connection from being permanent.
 func blameAddress(err error) error {
 	if permanent(err) {

@@ -229,8 +229,10 @@ func TestAClosedFirstConnectionSaysThatTheMemberMayBeBusy(t *testing.T) {
 		defer log.Close()
 
 		wantError(t, log.Ping(t.Context()), "the member may be busy, so try again")
-		wantError(t, second(c.OpenTable(t.Context(), nil, client.TableOptions{})),
-			"the connection was closed; the member may be busy, so try again, or set TableOptions.KeepTrying")
+		_, err = c.OpenTable(t.Context(), nil, client.TableOptions{})
+		if want := "the connection was closed; the member may be busy, so try again"; !strings.HasSuffix(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want an error that ends with %q, because commands print it too", err, want)
+		}
 	})
 }
 

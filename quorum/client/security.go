@@ -60,7 +60,7 @@ func (c *Client) secure(ctx context.Context, conn net.Conn, address string, prot
 		}
 	}
 	safe, _, err := transport.Connect(ctx, conn, config)
-	return safe, err
+	return safe, c.explainAlert(explainDates(err))
 }
 
 // authenticate runs the SASL exchange on a new connection, if a user is configured.

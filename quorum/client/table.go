@@ -143,7 +143,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !t.waitsAfter(err) {
 		t.requester.close()
 		if wasClosed(err) {
-			err = fmt.Errorf("%w; %s, or set TableOptions.KeepTrying", err, busyAdvice)
+			err = fmt.Errorf("%w; %s", err, busyAdvice)
 		}
 		return nil, fmt.Errorf("load the table: %w", t.requester.session.withRefusal(err))
 	}

@@ -220,6 +220,9 @@ func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.SaslAuthenticationFailed {
 			return nil, errors.New("the login was refused: SASL_AUTHENTICATION_FAILED: check the user and password in --command-config")
 		}
+		if client.IsRefusal(err) {
+			return nil, err
+		}
 		return nil, fmt.Errorf("no member responds: %w", err)
 	}
 	return log, nil

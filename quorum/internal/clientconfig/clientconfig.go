@@ -143,6 +143,7 @@ func (f *file) certificate(t *tls.Config) error {
 		return fmt.Errorf("%s: %w", where, err)
 	}
 	own := ownCertificate(key, chain)
+	t.Certificates = []tls.Certificate{*own} // only to explain a rejection: the function below takes precedence
 	t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 	return nil
 }
@@ -197,7 +198,9 @@ func skipHostnameCheck(t *tls.Config) {
 		for _, each := range c.PeerCertificates[1:] {
 			between.AddCert(each)
 		}
-		_, err := c.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
-		return err
+		if _, err := c.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between}); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: c.PeerCertificates, Err: err}
+		}
+		return nil
 	}
 }

@@ -3,6 +3,7 @@ package fileapply
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net"
@@ -11,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/filesync"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
@@ -140,8 +140,9 @@ func (w *Watcher) attempt(ctx context.Context, expected look) error {
 		err = errEmpty
 	}
 	if err != nil {
-		// An outage ends by itself, but a writer that the quorum refuses will deliver no further commit.
-		if !w.applied || filesync.IsRefusal(err) {
+		// Most outages end by themselves, but a refusal or an invalid certificate stops all further commits.
+		_, invalidCertificate := errors.AsType[x509.CertificateInvalidError](err)
+		if !w.applied || client.IsRefusal(err) || invalidCertificate {
 			w.markUnapplied(err)
 		}
 		return err

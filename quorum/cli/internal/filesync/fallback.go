@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
 var (
@@ -38,7 +39,7 @@ func (s *syncer) fallBackIfDue(ctx context.Context, began time.Time, loadErr err
 	}
 
 	refusal := loadErr
-	if isOutage := !cannotLoad(loadErr) && !IsRefusal(loadErr); isOutage {
+	if isOutage := !cannotLoad(loadErr) && !client.IsRefusal(loadErr); isOutage {
 		s.outageBegan = cmp.Or(s.outageBegan, began)
 		if time.Since(s.outageBegan) < s.Timeout {
 			return

@@ -1,7 +1,6 @@
 // Package filesync implements `quorum sync`: it follows a client.Table, and writes each state to a keyfiles.Dir. sync.go has
 // the loop, health.go the HTTP endpoints, status.go what `apply --wait` asks for, notify.go and post.go the requests that follow a
-// change, fallback.go and refusal.go the start during an outage, and warnings.go the rule for
-// repeated warnings.
+// change, fallback.go the start during an outage, and warnings.go the rule for repeated warnings.
 //
 // Do not rely on this package: it may change with any release.
 package filesync

@@ -22,7 +22,6 @@ var closedConnection = regexp.MustCompile(
 // uses TLS. It matches the message's text instead of an error type, because one message may combine
 // the errors of several members.
 func FitConfigHint(cmd *cobra.Command, text string) string {
-	text = strings.TrimSuffix(text, ", or set TableOptions.KeepTrying") // advice for Go programs
 	flag := cmd.Flags().Lookup("command-config")
 	wantsTLS := strings.Contains(text, "the listener requires TLS")
 	closed := closedConnection.MatchString(text)
