@@ -4,6 +4,7 @@ package ecosystem
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/cgi"
 	"net/http/httptest"
 	"os"
@@ -14,7 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/internal/testing/runner"
 )
 
-// repository is a clone of a Git repository that Flux watches. With Argo CD, the field flux is unset.
+// repository is a clone of a Git repository that Flux watches. With Argo CD or git-sync, the field flux is unset.
 type repository struct {
 	t    *testing.T
 	dir  string
@@ -42,14 +43,7 @@ func startFlux(t *testing.T, name string, port int) *repository {
 		runner.Start(t, filepath.Join("dist/ecosystem", program+"-"+name+".log"), cmd)
 	}
 
-	served := t.TempDir()
-	run(t, "git", "init", "--bare", "--initial-branch=main", served+"/repository.git")
-	run(t, "git", "init", "--initial-branch=main", r.dir)
-	r.git("remote", "add", "origin", served+"/repository.git")
-	server := httptest.NewServer(&cgi.Handler{
-		Path: run(t, "git", "--exec-path") + "/git-http-backend",
-		Env:  []string{"GIT_PROJECT_ROOT=" + served, "GIT_HTTP_EXPORT_ALL=1"},
-	})
+	server := httptest.NewServer(r.create())
 	t.Cleanup(server.Close)
 	// The short interval takes the place of a webhook.
 	r.flux.apply(`
@@ -59,6 +53,19 @@ metadata: {name: flux-system}
 spec: {url: "` + server.URL + `/repository.git", ref: {branch: main}, interval: 1s}
 `)
 	return r
+}
+
+// create initializes the clone and its origin, and returns a handler that serves the origin as /repository.git.
+func (r *repository) create() http.Handler {
+	r.t.Helper()
+	served := r.t.TempDir()
+	run(r.t, "git", "init", "--bare", "--initial-branch=main", served+"/repository.git")
+	run(r.t, "git", "clone", served+"/repository.git", r.dir)
+	r.git("symbolic-ref", "HEAD", "refs/heads/main")
+	return &cgi.Handler{
+		Path: run(r.t, "git", "--exec-path") + "/git-http-backend",
+		Env:  []string{"GIT_PROJECT_ROOT=" + served, "GIT_HTTP_EXPORT_ALL=1"},
+	}
 }
 
 func (r *repository) git(args ...string) string {

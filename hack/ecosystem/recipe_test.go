@@ -76,14 +76,21 @@ func (r recipe) copySecret() {
 // route returns a routes.yaml that sends requests for the shop to a new server, which responds with the text.
 func route(t *testing.T, text string) string {
 	t.Helper()
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }))
+	url := serveToPods(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }))
+	return replace(t, read(t, recipeDir+"/writer/routes/routes.yaml"), "http://shop:8080", url)
+}
+
+// serveToPods starts a server that Pods can reach, and returns its URL.
+func serveToPods(t *testing.T, handler http.Handler) string {
+	t.Helper()
+	server := httptest.NewUnstartedServer(handler)
 	must(t, server.Listener.Close())
 	var err error
 	server.Listener, err = net.Listen("tcp", bridge+":0")
 	must(t, err)
 	server.Start()
 	t.Cleanup(server.Close)
-	return replace(t, read(t, recipeDir+"/writer/routes/routes.yaml"), "http://shop:8080", server.URL)
+	return server.URL
 }
 
 // setRoutes changes the writer's ConfigMap, and restarts the writer, as a commit would.

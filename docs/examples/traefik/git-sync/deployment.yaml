@@ -19,7 +19,8 @@ spec:
       - name: git-sync
         image: registry.k8s.io/git-sync/git-sync:v4.7.1
         args: ["--repo=https://git.example.com/edge/routes.git", --ref=main, --root=/git, --link=current, --period=5s,
-          --max-failures=-1, --error-file=error, "--http-bind=:8082", --http-metrics]
+          --max-failures=-1, --error-file=error, "--http-bind=:8082", --http-metrics,
+          "--git-config=http.lowSpeedLimit:1,http.lowSpeedTime:120"] # ends a stalled fetch
         envFrom: [{secretRef: {name: git, optional: true}}] # GITSYNC_USERNAME and GITSYNC_PASSWORD of a private repository
         ports: [{name: git-sync, containerPort: 8082}]
         readinessProbe: {exec: {command: [test, "!", -e, /git/error]}} # the file exists while fetches fail
