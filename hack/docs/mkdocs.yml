@@ -39,5 +39,5 @@ nav:
 - Deploy: [install.md, production.md, sizing.md, limits.md, security.md, external.md, platforms.md, standalone.md]
 - Use: [recipes.md, clients.md, table.md, other-languages.md, client-errors.md, go.md]
 - Operate: [operations.md, updates.md, nodes.md, upgrade.md, backup.md, disasters.md, metrics.md, logging.md, troubleshooting.md]
-- Reference: [reference.md, cli.md, configuration.md, http.md, events.md, versions.md, changelog.md]
+- Reference: [reference.md, cli.md, configuration.md, files.md, http.md, events.md, versions.md, changelog.md]
 - Contribute: [architecture.md, contributing.md, adr/README.md]

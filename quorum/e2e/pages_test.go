@@ -93,9 +93,6 @@ func TestPageRecipes(t *testing.T) {
 	}
 	term := openTerminal(t, "recipes", t.TempDir())
 	for _, b := range blocksOf(t, "recipes.md", "\n## Try it without Kubernetes\n") {
-		if strings.Contains(b.script, "nginx") {
-			continue // it is a container's command
-		}
 		output := term.follow(t, b)
 		if isWalk := strings.HasPrefix(b.script, "find "); isWalk && len(output) != len(b.output) {
 			t.Errorf("the walk finds:\n%swant only:\n%s", output, b.output)
