@@ -150,7 +150,7 @@ func testSource(sources map[string]string, pkg string) (string, error) {
 		pattern = "*.go"
 	}
 	var files []string
-	for _, dir := range []string{"quorum", "quorum/storage", "quorum/internal", "quorum/cli", "quorum/server/internal", "controllers", "hack", "."} {
+	for _, dir := range []string{"quorum", "quorum/storage", "quorum/internal", "quorum/cli", "quorum/server/internal", "controllers", "controllers/internal", "hack", "."} {
 		found, err := filepath.Glob(filepath.Join(root, dir, pkg, pattern))
 		if err != nil {
 			return "", err
