@@ -10,7 +10,6 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -147,36 +146,4 @@ var _ = Describe("A lost Pod", long, func() {
 		expectRolled(ctx, mq, imageB)
 		eventuallyEvents(ctx, mq, "RevisionRejected").Should(ContainElement(ContainSubstring("instead of " + old)))
 	}, SpecTimeout(3*time.Minute))
-
-	It("returns once if the new revision exceeds a quota, and is updated when that is raised", func(ctx SpecContext) {
-		_, mq := newQuorum().voters(1).start(ctx)
-		old := expectCurrent(ctx, mq).Status.Revision
-		memory := func(size string) corev1.ResourceList {
-			return corev1.ResourceList{corev1.ResourceLimitsMemory: resource.MustParse(size)}
-		}
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: "tight"}}
-		quota.Spec.Hard = memory("600Mi")
-		Expect(c.Create(ctx, quota)).To(Succeed())
-		setQuota := func(hard, used string) { // the controller that maintains this status does not run here
-			Expect(c.Get(ctx, client.ObjectKeyFromObject(quota), quota)).To(Succeed())
-			quota.Status = corev1.ResourceQuotaStatus{Hard: memory(hard), Used: memory(used)}
-			Expect(c.Status().Update(ctx, quota)).To(Succeed())
-		}
-		setQuota("600Mi", "0")
-
-		const larger = `podTemplate: {spec: {containers: [{name: quorum, resources: {limits: {memory: 1Gi}}}]}}`
-		Expect(patchSpec(ctx, mq, larger)).To(Succeed())
-		awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
-			g.Expect(live.Status.Conditions).To(ContainElement(HaveField("Message", ContainSubstring("Raise the quota"))))
-		})
-		Expect(membersOf(ctx, mq)["q-0"].Annotations).To(HaveKeyWithValue(v1alpha1.AnnotationRevision, old))
-		returned := uidsOf(ctx, mq)
-		Consistently(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(Equal(returned))
-
-		By("raising the quota, without room for a spare Pod")
-		setQuota("1Gi", "512Mi")
-		Eventually(func() any { return membersOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
-		setQuota("1Gi", "0")
-		expectCurrent(ctx, mq)
-	}, SpecTimeout(4*time.Minute))
 })

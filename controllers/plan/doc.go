@@ -20,7 +20,7 @@
 // These actions do not depend on the rules, and never stop a running voter.
 // While a PVC is in doubt (doubt.go), they change no PVC, and create no Pod on that one. While the
 // cluster's identity is in doubt (conflict.go), they stop. A missing Pod that cannot get the revision
-// in the spec gets a working one (fallback.go).
+// in the spec gets a working one, and a quota that has caused that holds the update (fallback.go).
 //
 // # Rules
 //

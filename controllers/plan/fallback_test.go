@@ -72,6 +72,27 @@ func TestOnlyALastingFailureGivesAPodAnOlderRevision(t *testing.T) {
 	}
 }
 
+func TestAQuotaThatHasRejectedTheRevisionHoldsTheUpdate(t *testing.T) {
+	marked := func(mark string) change { return pods(func(p *Pod) { p.OverQuota = mark }, 2) }
+	rejected := marked(OverQuotaMark(quiet(), CreateMemberPod{Revision: newRevision}))
+	for name, c := range map[string]struct {
+		o     Observation
+		holds bool
+	}{
+		"no Pod has fallen back":                {o: quiet(upgrade())},
+		"a Pod has fallen back":                 {o: quiet(upgrade(), rejected), holds: true},
+		"the spec has changed":                  {o: quiet(upgrade(), rejected, func(o *Observation) { o.Revision.Name = "smaller" })},
+		"the spec was reverted, and is back":    {o: quiet(upgrade(), rejected, func(o *Observation) { o.Revision.Number += 2 })},
+		"release 0.13.0 has marked the Pod":     {o: quiet(upgrade(), marked(newRevision+" limits.memory=2Gi,pods=3")), holds: true},
+		"it has marked it for another revision": {o: quiet(upgrade(), marked("larger pods=3"))},
+	} {
+		got := ExceedsQuota(c.o)
+		if holds := got.Cause() == Present; holds != c.holds || (holds && !strings.HasSuffix(got.Message, " orders-2")) {
+			t.Errorf("%s: got %q, want a hold that ends with the Pod to delete: %t", name, got.Message, c.holds)
+		}
+	}
+}
+
 func TestARejectedRevisionIsCheckedWhileAMemberReturns(t *testing.T) {
 	for _, rejected := range []bool{false, true} {
 		o := build(3, 0, twoBadCommits, terminating(2))
