@@ -2,6 +2,7 @@ package envtest_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -146,4 +147,69 @@ var _ = Describe("A lost Pod", long, func() {
 		expectRolled(ctx, mq, imageB)
 		eventuallyEvents(ctx, mq, "RevisionRejected").Should(ContainElement(ContainSubstring("instead of " + old)))
 	}, SpecTimeout(3*time.Minute))
+
+	It("returns with the stable revision if all Pods are lost while the spec adds TLS and a wrong image", func(ctx SpecContext) {
+		const broken = "quorum.test/quorum:lost-together"
+		runner.BreakImage(broken, true)
+		_, mq := newQuorum().start(ctx)
+		stable := expectCurrent(ctx, mq).Status.Revision
+
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) {
+			setMode(v1alpha1.ModeMixed)(mq)
+			setImage(broken)(mq)
+		})
+		Eventually(func() any { return updated(ctx, mq, broken) }).WithContext(ctx).Should(HaveLen(1))
+		loseAllPods(ctx, mq)
+		Expect(updated(ctx, mq, broken)).To(HaveLen(1))
+		Expect(podsOf(ctx, mq)).To(ContainElement(HaveField("Annotations", HaveKeyWithValue(v1alpha1.AnnotationRevision, stable))))
+
+		runner.BreakImage(broken, false)
+		expectSecured(ctx, mq, v1alpha1.ReasonPlainAllowed)
+		expectRolled(ctx, mq, broken)
+	}, SpecTimeout(5*time.Minute))
+
+	It("returns if all Pods are lost during each of two changes of spec.security", func(ctx SpecContext) {
+		_, mq := newQuorum().start(ctx)
+		expectCurrent(ctx, mq)
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) {
+			setMode(v1alpha1.ModeMixed)(mq)
+			setImage(imageB)(mq)
+		})
+		Eventually(func() any { return updated(ctx, mq, imageB) }).WithContext(ctx).ShouldNot(BeEmpty())
+		loseAllPods(ctx, mq)
+		expectSecured(ctx, mq, v1alpha1.ReasonPlainAllowed)
+		expectRolled(ctx, mq, imageB)
+
+		By("requiring TLS, with another image")
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) {
+			setMode(v1alpha1.ModeTLS)(mq)
+			setImage(imageA)(mq)
+		})
+		loseAllPods(ctx, mq)
+		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
+		expectRolled(ctx, mq, imageA)
+	}, SpecTimeout(5*time.Minute))
 })
+
+// loseAllPods deletes the members' Pods together, and waits until all have new ones, and a majority
+// is ready.
+func loseAllPods(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
+	GinkgoHelper()
+	lost := uidsOf(ctx, mq)
+	Expect(c.DeleteAllOf(ctx, &corev1.Pod{}, client.InNamespace(mq.Namespace))).To(Succeed())
+
+	Eventually(func(g Gomega) {
+		pods := membersOf(ctx, mq)
+		g.Expect(pods).To(HaveLen(3))
+		ready := 0
+		for name, pod := range pods {
+			g.Expect(pod.UID).NotTo(Equal(lost[name]))
+			if slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+				return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+			}) {
+				ready++
+			}
+		}
+		g.Expect(ready).To(BeNumerically(">=", 2))
+	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,11 +37,16 @@ func (m *model) reconcile(works int) Step {
 	m.memory.Bootstrapped = m.memory.Bootstrapped || (o.View != nil && o.View.Committed)
 	m.drains.informed = o.View != nil && len(o.View.Voters) > 0
 	var results Results
+	var refusal Finding
 	for _, a := range s.Actions[:min(works, len(s.Actions))] {
-		switch a, admitted := m.admit(o, a); {
-		case !results.Admit(o, a):
-		case !admitted:
-			results.Record(a, Rejected)
+		if !results.Admit(o, a) {
+			continue
+		}
+		admitted := m.admit(o, a)
+		switch a := admitted.action; {
+		case admitted.result != Succeeded:
+			results.Record(a, admitted.result)
+			refusal = cmp.Or(refusal, admitted.refusal)
 		case m.refuses != nil && m.refuses(a):
 			results.Record(a, QuotaExceeded)
 		default:
@@ -53,10 +59,12 @@ func (m *model) reconcile(works int) Step {
 			}
 			m.noteRestart(s, a)
 			m.apply(a)
+			m.annotate(admitted)
 			results.Record(a, Succeeded)
 		}
 	}
-	m.report(o, s, results)
+	m.rememberRejections(o, results)
+	m.report(o, s, Outcome{Results: results, Rejected: refusal})
 	if works == everything {
 		m.checkPodsReturn()
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -42,12 +43,15 @@ func TestFallbacks(t *testing.T) {
 		"a single voter's last Pod never ran": {
 			o: build(1, 0, twoBadCommits, lastWasBroken, noPod(0), noView), want: []string{oldRevision, "broken"},
 		},
+		"a voter's last Pod never ran, and all Pods are lost": {
+			o: build(3, 0, twoBadCommits, lastWasBroken, noPod(0, 1, 2), noView), want: []string{oldRevision, "broken"},
+		},
 		"a finished update is not undone": {
 			o: quiet(noPod(0), func(o *Observation) { o.Revisions = []OldRevision{{Name: oldRevision, Config: "u"}} }),
 		},
 	} {
 		pod := CreateMemberPod{Claim: "c0", Revision: newRevision}
-		if got := Fallbacks(c.o, pod, true); !slices.Equal(got, c.want) {
+		if got := Fallbacks(c.o, pod, RejectedAsInvalid); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 
@@ -61,7 +65,7 @@ func TestFallbacks(t *testing.T) {
 func TestOnlyALastingFailureGivesAPodAnOlderRevision(t *testing.T) {
 	for lasted, want := range map[time.Duration]string{time.Second: "", fallbackDelay: oldRevision} {
 		o := quiet(twoBadCommits, noPod(0), failingFor(lasted))
-		if got := strings.Join(Fallbacks(o, CreateMemberPod{Claim: "c0", Revision: newRevision}, false), ","); got != want {
+		if got := strings.Join(Fallbacks(o, CreateMemberPod{Claim: "c0", Revision: newRevision}, RejectedByQuota), ","); got != want {
 			t.Errorf("after %s over quota: got %q, want %q", lasted, got, want)
 		}
 
@@ -69,6 +73,140 @@ func TestOnlyALastingFailureGivesAPodAnOlderRevision(t *testing.T) {
 		if got := revisionForNewPod(o, voterSet(o)[0], false); got != want {
 			t.Errorf("after %s without a ConfigMap: got %q, want %q", lasted, got, want)
 		}
+	}
+}
+
+func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
+	allLost := func(changes ...change) Observation {
+		return build(3, 1, append([]change{twoBadCommits, stable(oldRevision), noPod(0, 1, 2, 1000), noView}, changes...)...)
+	}
+	lastWasBroken := func(o *Observation) { o.Memory.PodRevisions["c2"] = "broken" }
+	const wanted, old = newRevision, oldRevision
+	for name, c := range map[string]struct {
+		o    Observation
+		want []string // by node ID
+	}{
+		"only the first voter tries the update": {o: allLost(), want: []string{wanted, old, old, wanted}},
+		"the stable revision precedes the last": {o: allLost(lastWasBroken), want: []string{wanted, old, old, wanted}},
+		"the stable revision is unknown":        {o: allLost(stable("")), want: []string{wanted, old, old, wanted}},
+		"no revision is known": {
+			o: allLost(stable(""), func(o *Observation) { o.Memory.PodRevisions = nil }), want: []string{wanted, wanted, wanted, wanted},
+		},
+		"a revert": {o: allLost(stable(wanted), lastWasBroken), want: []string{wanted, wanted, wanted, wanted}},
+		"the update led before a hibernation": {
+			o: allLost(func(o *Observation) { o.Memory.HibernatedRevision = wanted }), want: []string{wanted, wanted, wanted, wanted},
+		},
+		"a voter runs the wanted revision, and another does not start": {
+			o:    build(3, 0, twoBadCommits, lastWasBroken, withRevision(wanted, 0, 1), waiting("Unschedulable", 1), noPod(2), noView),
+			want: []string{wanted},
+		},
+		"the update has broken an observer": {
+			o:    build(3, 1, twoBadCommits, stable(old), withRevision(wanted, 1000), waiting("ImagePullBackOff", 1000), noPod(0, 1, 2), noView),
+			want: []string{old, old, old},
+		},
+		"the observers' settings have changed since the update broke a voter": {
+			o: build(3, 0, twoBadCommits, stable(old), withRevision("broken", 2), waiting("ImagePullBackOff", 2), noPod(0, 1), noView,
+				func(o *Observation) { o.Revision.VotersAlike = []string{"broken"} }),
+			want: []string{old, old},
+		},
+	} {
+		var got []string
+		for _, a := range missingPods(c.o) {
+			got = append(got, a.(CreateMemberPod).Revision)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func withRevision(revision string, ids ...int32) change {
+	return pods(func(p *Pod) { p.Revision = revision }, ids...)
+}
+
+// The model also checks that no second voter gets a revision that has never run.
+func TestAQuorumReturnsAfterTheLossOfAllPods(t *testing.T) {
+	wrongImage := func(m *model) {
+		m.revision = "typo"
+		m.bad[m.revision] = true
+		m.run(20)
+	}
+	for name, c := range map[string]struct {
+		before func(*model)
+		leads  string // the leader's revision in the end
+	}{
+		"an update is stuck": {before: wrongImage, leads: "r1"},
+		"a second commit is rejected": {leads: "r1", before: func(m *model) {
+			wrongImage(m)
+			m.revision = "rejected"
+			m.returns.rejected = map[string]bool{m.revision: true}
+			m.run(5)
+		}},
+		"a stuck update has just been reverted": {leads: "r1", before: func(m *model) {
+			wrongImage(m)
+			m.revision = "r1"
+		}},
+		"the stable image is gone, and the commit repairs that": {leads: "repair", before: func(m *model) {
+			m.imageGone["r1"] = true
+			m.revision = "repair"
+		}},
+		"a policy separates the stable revision, and the commit repairs that": {leads: "repair", before: func(m *model) {
+			m.separates = func(p *modelPod) bool { return p.Revision == "r1" }
+			m.revision = "repair"
+		}},
+	} {
+		for _, size := range []struct{ voters, observers int32 }{{3, 0}, {3, 1}, {5, 2}} {
+			t.Run(fmt.Sprint(name, size), func(t *testing.T) {
+				m := newModel(size.voters, size.observers, t.Fatalf)
+				m.settle(300)
+				c.before(m)
+				clear(m.pods)
+				m.run(200)
+
+				if m.leader < 0 || m.pods[m.leader].Revision != c.leads {
+					t.Errorf("want a leader with revision %s; the status is %q\n%s", c.leads, m.status.Message, m)
+				}
+			})
+		}
+	}
+}
+
+// Without a leader, the operator spreads a revision that may have failed only on request. See ADR 53.
+func TestARepairThatMayHaveFailedNeedsARestartAfterTheLossOfAllPods(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	m.settle(300)
+	m.revision = "repair"
+	m.separates = func(p *modelPod) bool { return p.Revision == "repair" }
+	m.run(100)
+
+	m.separates = func(p *modelPod) bool { return p.Revision == "r1" }
+	clear(m.pods)
+	m.run(200)
+	if said := m.status.Message + m.status.Remedy; m.leader >= 0 || !strings.Contains(said, "kubectl quorum restart") {
+		t.Fatalf("want no leader, and the advice to restart; the status is %q\n%s", said, m)
+	}
+
+	m.want.RestartedAt = m.now
+	m.run(200)
+	m.settle(300)
+}
+
+func (m *model) run(reconciles int) {
+	for range reconciles {
+		m.reconcile(everything)
+	}
+}
+
+func TestAVoterGetsTheWantedRevisionIfOnlyThatMayFitTheQuota(t *testing.T) {
+	o := quiet(twoBadCommits, stable(oldRevision), noPod(0), failingFor(fallbackDelay))
+	planned := CreateMemberPod{Claim: "c0", Revision: oldRevision}
+	for why, want := range map[Rejection][]string{RejectedByQuota: {newRevision}, RejectedForNow: nil} {
+		if got := Fallbacks(o, planned, why); !slices.Equal(got, want) {
+			t.Errorf("rejection %d: got %v, want %v", why, got, want)
+		}
+	}
+	if mark := OverQuotaMark(o, planned); mark != "" {
+		t.Errorf("the Pod has the wanted revision, and the mark %q", mark)
 	}
 }
 

@@ -206,12 +206,12 @@ func (o Observation) onOldRevision(p *Pod) bool {
 // revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
 // or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions.
 //
-// If the wanted revision has not run successfully yet, the member gets an older revision
-// that a voter still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to
-// a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
-// revision; tried is true for the others. A member whose node the wanted revision excludes keeps the one that it had.
+// If the wanted revision has not run successfully yet, the member gets an older revision that a voter
+// still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to a spec
+// that has already broken the first. A voter gets an older one even if no voter runs. When several Pods
+// are missing, only the first tries an unproven revision; tried is true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
-	if last := cmp.Or(revisionToStay(o, m), revisionBeforeAddressChange(o, m)); last != "" {
+	if last := revisionToKeep(o, m); last != "" {
 		return last
 	}
 	wanted, fallback := o.Revision.Name, cmp.Or(servingRevisions(o)...)
@@ -227,8 +227,16 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 		return ""
 	case !revisionFailsElsewhere(o, m) && (!tried || runs(o)):
 		return wanted
+	case m.observer: // on a revision that no voter runs, the rollout would restart it again and again
+		return cmp.Or(fallback, wanted)
 	}
-	return cmp.Or(fallback, wanted)
+	return revisionForSecondVoter(o, m)
+}
+
+// revisionToKeep returns the revision for a member whose node the wanted revision excludes, or whose
+// address must not change yet. It returns "" for other members.
+func revisionToKeep(o Observation, m member) string {
+	return cmp.Or(revisionToStay(o, m), revisionBeforeAddressChange(o, m))
 }
 
 // noNodeID stands for no member.
@@ -242,9 +250,15 @@ func revisionFailsElsewhere(o Observation, next member) bool {
 
 // predictsFailure reports whether m fails with the wanted revision in a way that next may share.
 func (o Observation) predictsFailure(m, next member) bool {
-	if m.id == next.id || m.pod == nil || m.pod.Running || m.pod.Revision != o.Revision.Name {
+	if m.id == next.id || m.pod == nil || m.pod.Running {
 		return false
 	}
+	// A later change of the observers' settings does not correct what has broken a voter.
+	alike := !m.observer && !next.observer && !o.onOldRevision(m.pod)
+	if m.pod.Revision != o.Revision.Name && !alike {
+		return false
+	}
+
 	switch withoutVote := o.entry(m.id) == nil; {
 	case o.unschedulableAnyway(m.pod), m.observer && o.unreachable(m.pod):
 		return false

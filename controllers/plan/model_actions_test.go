@@ -77,9 +77,9 @@ func (m *model) arrive(a Action) {
 	case OpenBudget:
 		delete(m.closed, a.Pool)
 	case CreateRevision:
-		m.revisions = append(m.revisions, a.Name)
+		m.makeNewest(a.Name)
 	case RaiseRevision:
-		m.revisions = append(slices.DeleteFunc(m.revisions, func(r string) bool { return r == a.Name }), a.Name)
+		m.makeNewest(a.Name)
 	case DeleteRevision:
 		m.revisions = slices.DeleteFunc(m.revisions, func(r string) bool { return r == a.Name })
 	case CreateClaim:
@@ -137,6 +137,7 @@ func (m *model) arrive(a Action) {
 		if m.pods[a.NodeID] != nil {
 			return // AlreadyExists
 		}
+		m.checkUntriedRevision(a)
 		m.podsCreated[a.NodeID]++
 		m.pods[a.NodeID] = &modelPod{Pod: Pod{
 			Name: PodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, Revision: a.Revision, RestartedAt: a.RestartedAt,
@@ -167,6 +168,13 @@ func (m *model) arrive(a Action) {
 	default:
 		m.fail("model doesn't know %T", a)
 	}
+}
+
+func (m *model) makeNewest(revision string) {
+	if n := len(m.revisions); n > 0 {
+		m.numbers[revision] = m.numbers[m.revisions[n-1]] + 1
+	}
+	m.revisions = append(slices.DeleteFunc(m.revisions, func(r string) bool { return r == revision }), revision)
 }
 
 // changeVoters simulates the leader's handling of POST /v1/voters. It checks that a majority remains,
@@ -234,6 +242,9 @@ func (m *model) remove(id int32, uid types.UID) {
 	p := m.pods[id]
 	if p == nil || p.UID != uid || p.Terminating {
 		return
+	}
+	if p.Running {
+		m.restarts[id]++
 	}
 	c := m.claims[p.Claim]
 	if p.Running && !m.isVoter(id) && !m.setCommitted() && slices.Contains(m.before, entry{id, c.dir}) {

@@ -8,8 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// This file gives the model users' copies and admission, and checks in every history that a member
-// whose PVC is beyond doubt gets a Pod on that PVC again.
+// This file gives the model users' copies, and checks in every history that a member whose PVC is
+// beyond doubt gets a Pod on that PVC again, and which revision a voter's Pod has.
 
 type returnState struct {
 	copies    []Claim         // users' copies of PVCs, which are not in model.claims
@@ -19,24 +19,6 @@ type returnState struct {
 	withoutService []int32
 	// waited is the number of reconciles for which each PVC has been owed a Pod.
 	waited map[string]int
-}
-
-// admit returns the action as the API server accepts it, or false if it rejects the action.
-func (m *model) admit(o Observation, a Action) (Action, bool) {
-	switch a := a.(type) {
-	case CheckPod:
-		return a, !m.returns.rejected[a.Revision]
-	case CreateMemberPod:
-		for _, revision := range append([]string{a.Revision}, Fallbacks(o, a, true)...) {
-			if !m.returns.rejected[revision] {
-				a.Revision = revision
-				return a, true
-			}
-		}
-		return a, false
-	default:
-		return a, true
-	}
 }
 
 // checkCopies requires that no action names a user's PVC, and that only Pods are repaired beside one.
@@ -67,7 +49,10 @@ func (m *model) allowedInDoubt(a Action) bool {
 
 // checkPodsReturn runs after each reconcile that was not interrupted.
 func (m *model) checkPodsReturn() {
-	const reconcilesMax = 10
+	reconcilesMax := 10
+	if m.quotas != nil && len(m.quotas.limits) > 0 {
+		reconcilesMax += int(fallbackDelay.Seconds())
+	}
 
 	waited := map[string]int{}
 	for name, c := range m.claims {
@@ -96,9 +81,10 @@ func (m *model) owesPod(c *modelClaim) bool {
 	inUse := isMember && c.end > 0 && !c.Parked && !c.Deleting && c.Recovery == nil
 	hasCopy := slices.ContainsFunc(m.returns.copies, func(other Claim) bool { return other.NodeID == c.NodeID })
 	beyondDoubt := !hasCopy || c.FormattedFor == c.UID || m.memory.PodRevisions[c.Name] != ""
-	hasRevision := !m.returns.rejected[m.revision] || m.knowsAdmittedRevision(c)
+	hasRevision := m.admits(m.revision) || m.knowsAdmittedRevision(c)
+	yieldsQuota := c.NodeID >= v1alpha1.FirstObserverID && m.quotas != nil && len(m.quotas.limits) > 0
 	managed := m.identity != nil && !m.want.Paused && !m.want.Hibernated
-	return inUse && beyondDoubt && hasRevision && managed && m.refuses == nil
+	return inUse && beyondDoubt && hasRevision && !yieldsQuota && managed && m.refuses == nil
 }
 
 func (m *model) anyPodTerminates() bool {
@@ -111,7 +97,39 @@ func (m *model) anyPodTerminates() bool {
 }
 
 func (m *model) knowsAdmittedRevision(c *modelClaim) bool {
-	admitted := func(revision string) bool { return revision != "" && !m.returns.rejected[revision] }
-	return admitted(m.memory.PodRevisions[c.Name]) ||
-		slices.ContainsFunc(m.liveVoters(), func(id int32) bool { return admitted(m.pods[id].Revision) })
+	return slices.ContainsFunc(m.knownRevisions(c), m.admits)
+}
+
+// knownRevisions returns those that voters run, the stable one, and the last one on a PVC.
+func (m *model) knownRevisions(c *modelClaim) []string {
+	known := []string{m.update.stable, m.memory.PodRevisions[c.Name]}
+	for _, id := range m.liveVoters() {
+		known = append(known, m.pods[id].Revision)
+	}
+	return slices.DeleteFunc(known, func(revision string) bool { return !slices.Contains(m.revisions, revision) })
+}
+
+// checkUntriedRevision requires that at most one voter gets a revision that has run on no member,
+// while a known revision has run and is admitted. Nor may a voter get such a revision once the spec
+// has left it. A Pod without a node has not tried its revision.
+func (m *model) checkUntriedRevision(a CreateMemberPod) {
+	c := m.claims[a.Claim]
+	votes := c != nil && slices.Contains(m.voters(), entry{id: a.NodeID, dir: c.dir})
+	if !votes || m.hasRun[a.Revision] {
+		return
+	}
+
+	known := m.knownRevisions(c)
+	i := slices.IndexFunc(known, func(revision string) bool { return m.hasRun[revision] && m.admits(revision) })
+	if i < 0 {
+		return
+	}
+
+	hasItToo := slices.ContainsFunc(m.voters(), func(e entry) bool {
+		p := m.pods[e.id]
+		return m.isVoter(e.id) && p.Revision == a.Revision && p.Node != ""
+	})
+	if hasItToo || a.Revision != m.revision {
+		m.fail("voter %d gets revision %s, which has run on no member, although %s works\n%s", a.NodeID, a.Revision, known[i], m)
+	}
 }

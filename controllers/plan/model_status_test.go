@@ -3,8 +3,6 @@ package plan
 import (
 	"slices"
 	"time"
-
-	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // This file gives the model the condition Stalled, and members that only the operator cannot reach.
@@ -17,12 +15,7 @@ type modelStatus struct {
 	revision     string
 }
 
-func (m *model) report(o Observation, s Step, results Results) {
-	out := Outcome{Results: results}
-	if slices.ContainsFunc(results.earlier, func(e attempt) bool { return e.result == Rejected }) {
-		out.Rejected = Finding{Subject: Subject{Check: CheckRequest}, Reason: v1alpha1.ReasonInvalidTemplate, Stalled: true}
-	}
-
+func (m *model) report(o Observation, s Step, out Outcome) {
 	sameSpec := m.status.want == m.want && m.status.revision == m.revision
 	if sameSpec {
 		out.WaitingSince = m.status.waitingSince

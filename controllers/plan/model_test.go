@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // model simulates an API server, a kubelet and a quorum, in just enough detail for the planner. One
@@ -27,7 +29,8 @@ type model struct {
 	pods       map[int32]*modelPod
 	formatPods map[int32]*FormatPod
 	shared     map[string]bool
-	revisions  []string // stored, the newest last
+	revisions  []string         // stored, the newest last
+	numbers    map[string]int64 // of the stored revisions
 	memory     Memory
 	handoff    *Handoff
 	handoffs   int // number of accepted handoffs
@@ -88,6 +91,11 @@ type model struct {
 
 	returns returnState // for the invariant that lost Pods return
 
+	quotas    *podQuotas      // nil in the histories that draw none
+	imageGone map[string]bool // revisions whose Pods no longer start, unless they have run before
+	hasRun    map[string]bool // revisions that have run on a member
+	restarts  map[int32]int   // how often the operator has stopped each member while it ran
+
 	status   modelStatus
 	conclude func(Observation, Step, Outcome) Finding // Conclude, or Conclude with a bug
 	muted    func(id int32) bool                      // the member replicates, but does not respond to the operator; may be nil
@@ -134,6 +142,8 @@ type modelPod struct {
 	readOnly bool      // its mount of the volume is read-only
 	// staleUntil is the time until which its readiness does not change, because its kubelet has stopped.
 	staleUntil time.Time
+	// rejectedBy is the quota that has rejected the revision in OverQuota.
+	rejectedBy quotaResource
 }
 
 func newModel(voters, observers int32, fail func(string, ...any)) *model {
@@ -143,6 +153,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 		shared: map[string]bool{}, cut: map[int32]time.Time{}, zones: map[string]int{}, diskGone: map[string]bool{},
 		formatsFor: map[types.UID][]InitialVoter{}, closed: map[string]time.Time{}, podsCreated: map[int32]int{},
 		budgets: map[string]modelBudget{}, renderedBudgets: map[string]modelBudget{}, renderBudget: renderBudget,
+		imageGone: map[string]bool{}, hasRun: map[string]bool{}, restarts: map[int32]int{}, numbers: map[string]int64{},
 	}
 	m.plan = m.twice
 	m.conclude = Conclude
@@ -162,7 +173,7 @@ func (m *model) uid() types.UID {
 func (m *model) observe() Observation {
 	m.noteReadiness()
 	o := Observation{Now: m.now, Want: m.want, Memory: m.memory, Handoff: m.handoff}
-	o.Memory.PodRejected = m.status.Check == CheckRequest && m.status.revision == m.revision
+	o.Memory.PodRejected = m.status.Check == CheckRequest && m.status.Reason == v1alpha1.ReasonInvalidTemplate && m.status.revision == m.revision
 	if m.identity != nil {
 		id := *m.identity
 		id.Voters, id.Replacements = slices.Clone(id.Voters), slices.Clone(id.Replacements)
@@ -183,11 +194,13 @@ func (m *model) observe() Observation {
 	}
 	stored := slices.Contains(m.revisions, m.revision)
 	o.Revision = Revision{Name: m.revision, Stored: stored, Config: stored, Newest: stored && m.revisions[len(m.revisions)-1] == m.revision}
+	o.Revision.Number = m.numbers[m.revision]
 	for _, r := range m.revisions {
 		if r != m.revision {
 			o.Revisions = append(o.Revisions, OldRevision{r, types.UID(r), types.UID(r)})
 		}
 	}
+	m.observeNeeds(&o)
 	o = ScreenClaims(o)
 	o.View = m.view()
 	o.Request, o.RecoverPods = m.request, slices.Clone(m.recoverPods)
@@ -376,7 +389,7 @@ func (m *model) kubelet() {
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case p.Node == "":
 			p.Node, p.Problem = "n", ""
-		case m.bad[p.Revision] || m.noImage[id]:
+		case m.bad[p.Revision] || m.noImage[id] || (m.imageGone[p.Revision] && p.Phase == corev1.PodPending):
 			p.Problem = "ImagePullBackOff"
 		case p.readOnly:
 			p.Running = false
@@ -390,6 +403,7 @@ func (m *model) kubelet() {
 			p.Phase, p.Running, p.Started, p.Problem, p.caughtUp = corev1.PodRunning, true, m.now, "", time.Time{}
 			p.AddressSince = cmp.Or(p.AddressSince, m.now)
 			m.started = true
+			m.hasRun[p.Revision] = true
 			if c.dir == "" { // as `quorum run` on an empty disk
 				c.dir = "own-" + string(m.uid())
 			}
