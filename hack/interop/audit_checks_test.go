@@ -28,6 +28,7 @@ type audit struct {
 	*auditedQuorum
 	servers       []string
 	log           *client.Log
+	kafka         *kgo.Client // for the requests that quorum/client does not send
 	applications  []*application
 	streams       []*stream
 	firstReturned *auditedMember // a voter
@@ -40,13 +41,15 @@ func startAudit(q *auditedQuorum, libraries []library, variables ...string) *aud
 	q.t.Helper()
 	a := &audit{auditedQuorum: q, servers: q.bootstrapServers()}
 	q.t.Cleanup(a.background.Wait)
-	a.log = q.openLog(a.servers)
+	a.log, a.kafka = q.openLog(a.servers), q.openKafka(a.servers)
 
 	env := program{"env"}
 	if q.tls {
 		env = dev{dir: q.dir}.login(q.t, "app", "TLSv1.3")
 	}
-	env = slices.Concat(env, variables, []string{"CLIENT_IDLE=" + a.fileFor(idle), "CLIENT_PAUSE=" + a.fileFor(paused)})
+	env = slices.Concat(env, variables, []string{
+		"CLIENT_IDLE=" + a.fileFor(idle), "CLIENT_PAUSE=" + a.fileFor(paused), "CLIENT_SLOW=" + a.fileFor(slow),
+	})
 	for _, l := range libraries {
 		a.startApplication(l, env)
 	}
@@ -62,6 +65,16 @@ func (a *audit) check(err error) {
 	}
 }
 
+// appendMark appends a record with a new key, and returns its offset.
+func (a *audit) appendMark() int64 {
+	a.t.Helper()
+	ctx, cancel := context.WithTimeout(a.t.Context(), auditPatience)
+	defer cancel()
+	offset, err := a.log.Append(ctx, fmt.Append(nil, "mark/", time.Now().UnixNano()), []byte("v"))
+	a.check(err)
+	return offset
+}
+
 // settle appends a record, and waits until every consumer and group has it, and every producer has
 // written since. It ends the test if one of them is stuck.
 func (a *audit) settle(after string) {
@@ -71,13 +84,10 @@ func (a *audit) settle(after string) {
 
 func (a *audit) settleWithin(patience time.Duration, after string) {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.t.Context(), patience)
-	defer cancel()
-	offset, err := a.log.Append(ctx, fmt.Append(nil, "mark/", time.Now().UnixNano()), []byte("v"))
-	a.check(err)
+	offset := a.appendMark()
 
 	began, behind := time.Now(), slices.Clone(a.streams)
-	for ; ctx.Err() == nil; time.Sleep(auditPoll) {
+	for ; time.Since(began) < patience; time.Sleep(auditPoll) {
 		slowest := behind[0]
 		a.mu.Lock()
 		behind = slices.DeleteFunc(behind, func(s *stream) bool {
@@ -167,11 +177,13 @@ func (s *stream) fault(log []entry) string {
 		return ""
 	}
 
-	next := 0
+	next := slices.IndexFunc(log, func(e entry) bool { return e.offset >= s.start })
 	for _, e := range s.entries {
 		switch i, found := indexes[e.offset]; {
 		case !found || log[i].key != e.key:
 			return fmt.Sprintf("got %s at offset %d, which the log does not have", e.key, e.offset)
+		case e.offset < s.start:
+			return fmt.Sprintf("got offset %d, although it had committed %d", e.offset, s.start)
 		case i > next:
 			return fmt.Sprintf("has skipped offset %d", log[next].offset)
 		case i == next:

@@ -21,6 +21,8 @@ import (
 // "ROLE,ID,GROUP,RACK,SECONDS,PHASE". The role "write" starts a producer that appends a new key
 // whenever the Unix time is PHASE milliseconds past a multiple of SECONDS, except while the file
 // CLIENT_IDLE exists. "read" starts a consumer at the beginning of the log, and "close" closes one.
+// "resume" starts a member of a group that has a committed offset. It keeps the library's default
+// for auto.offset.reset, and takes 10 ms for each record while the file CLIENT_SLOW exists.
 // While the file CLIENT_PAUSE exists, some consumers stop polling, like a slow application.
 // CLIENT_ACQUAINTED=true makes franz-go connect to every member.
 // hack/pods runs these programs too. The process prints:
@@ -45,7 +47,8 @@ type stream struct {
 	app        *application
 	name       string
 	role       role
-	readsAlone bool // a consumer, also if its library needs a group for that
+	readsAlone bool  // a consumer, also if its library needs a group for that
+	start      int64 // the offset that the test has committed for a group; 0 if none
 	entries    []entry
 	closed     string   // the ID of a client that was told to close
 	failures   []string // of clients that ended after the first entry
@@ -126,7 +129,7 @@ func (a *audit) lastOutput(app *application) string {
 
 func clock() string { return time.Now().Format("15:04:05.0") }
 
-// newStream starts a producer, a consumer, or the first member of a group.
+// newStream starts a producer or a consumer.
 func (a *audit) newStream(app *application, r role, rack string) *stream {
 	s := &stream{app: app, role: r, name: fmt.Sprint("s", len(a.streams)), readsAlone: r == reading}
 	if s.readsAlone && app.needsGroup {
@@ -134,6 +137,19 @@ func (a *audit) newStream(app *application, r role, rack string) *stream {
 	}
 	a.streams = append(a.streams, s)
 	a.startClient(s, rack)
+	return s
+}
+
+// newGroup commits an offset between two new records, and starts the group's first member. If that
+// resets its offset instead, it gets the first record or skips the second.
+func (a *audit) newGroup(app *application, name string) *stream {
+	a.t.Helper()
+	s := &stream{app: app, role: grouped, name: name, start: a.appendMark() + 1}
+	commit(a.t, a.kafka, name, s.start)
+	a.appendMark()
+
+	a.streams = append(a.streams, s)
+	a.startClient(s, "")
 	return s
 }
 
@@ -150,6 +166,8 @@ func (a *audit) startClient(s *stream, rack string) {
 		fmt.Fprintf(s.app.commands, "write,%s,,,1,0\n", id)
 	case s.role == reading:
 		fmt.Fprintf(s.app.commands, "read,%s,,%s,0,0\n", id, rack)
+	case s.start > 0:
+		fmt.Fprintf(s.app.commands, "resume,%s,%s,%s,0,0\n", id, s.name, rack)
 	default:
 		fmt.Fprintf(s.app.commands, "read,%s,%s,%s,0,0\n", id, s.name, rack)
 	}
@@ -161,6 +179,36 @@ func (a *audit) closeActiveClient(s *stream) {
 	defer a.mu.Unlock()
 	s.closed = s.last().client
 	fmt.Fprintf(s.app.commands, "close,%s,,,0,0\n", s.closed)
+}
+
+// closeTwice closes the active member of each group, and then its standby as soon as that has taken
+// over. The standby then still holds records that it has fetched ahead. A new member replaces it.
+// Members are slow only meanwhile, because on a busy machine they would otherwise fall behind for good.
+func (a *audit) closeTwice(groups []*stream) {
+	a.t.Helper()
+	a.check(os.WriteFile(a.fileFor(slow), nil, 0o600))
+	for _, g := range groups {
+		a.closeActiveClient(g)
+	}
+
+	waiting := slices.Clone(groups)
+	until(a.t, auditPatience, 10*time.Millisecond, func() string {
+		waiting = slices.DeleteFunc(waiting, func(g *stream) bool {
+			a.mu.Lock()
+			tookOver := g.last().client != g.closed
+			a.mu.Unlock()
+			if tookOver {
+				a.closeActiveClient(g)
+				a.startClient(g, "")
+			}
+			return tookOver
+		})
+		if len(waiting) == 0 {
+			return ""
+		}
+		return fmt.Sprintf("the standby of %s. The output of its process ends:\n%s", waiting[0], a.lastOutput(waiting[0].app))
+	})
+	a.check(os.Remove(a.fileFor(slow)))
 }
 
 // startOwnClient plays the scenario with quorum/client, in the test's process.

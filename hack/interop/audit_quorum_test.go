@@ -3,6 +3,8 @@
 package interop
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -16,6 +18,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
@@ -46,7 +51,7 @@ type auditedQuorum struct {
 
 type auditedMember struct {
 	*member
-	advertised string // its CLIENT address
+	listens, advertised string // its CLIENT addresses
 }
 
 func startAuditedQuorum(t *testing.T, binary program, d deployment) *auditedQuorum {
@@ -71,10 +76,13 @@ func startAuditedQuorum(t *testing.T, binary program, d deployment) *auditedQuor
 
 func (q *auditedQuorum) newMember(id int) *auditedMember {
 	m := &member{id: id, address: newAddress(), observer: id >= 1000}
-	if q.names {
-		return &auditedMember{member: m, advertised: newLocalhostAddress(q.t)}
+	switch {
+	case q.names:
+		address := newLocalhostAddress(q.t)
+		return &auditedMember{member: m, listens: address, advertised: address}
+	default:
+		return &auditedMember{member: m, listens: m.client(), advertised: m.client()}
 	}
-	return &auditedMember{member: m, advertised: m.client()}
 }
 
 var (
@@ -99,10 +107,11 @@ func newLocalhostAddress(t *testing.T) string {
 
 func (q *auditedQuorum) format(m *auditedMember, how string) {
 	q.t.Helper()
-	listeners := fmt.Sprintf("listeners=CLIENT://%s,CONTROLLER://%s,ADMIN://%s,HEALTH://%s", m.advertised, m.controller(), m.admin(), m.health())
+	others := fmt.Sprintf(",CONTROLLER://%s,ADMIN://%s,HEALTH://%s", m.controller(), m.admin(), m.health())
 	lines := []string{
 		fmt.Sprint("node.id=", m.id), "log.dirs=" + filepath.Join(q.dir, strconv.Itoa(m.id)), "log.reserve.bytes=0", "log.ballast.bytes=0",
-		"controller.quorum.bootstrap.servers=" + q.controllers(), listeners, "advertised." + listeners,
+		"controller.quorum.bootstrap.servers=" + q.controllers(),
+		"listeners=CLIENT://" + m.listens + others, "advertised.listeners=CLIENT://" + m.advertised + others,
 	}
 	if m.observer {
 		lines = append(lines, "observer.only=true", "broker.rack="+observerRack)
@@ -221,6 +230,25 @@ func (q *auditedQuorum) openLog(servers []string) *client.Log {
 	return openLog(q.t, c, servers)
 }
 
+// openKafka returns a client of franz-go.
+func (q *auditedQuorum) openKafka(servers []string) *kgo.Client {
+	q.t.Helper()
+	options := []kgo.Opt{kgo.SeedBrokers(servers...), kgo.MetadataMinAge(100 * time.Millisecond)}
+	if q.tls {
+		d, roots := dev{dir: q.dir}, x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(readFile(q.t, d.userFile("app", "ca.crt"))))
+		login := scram.Auth{User: "app", Pass: d.password(q.t, "app")}
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(login.AsSha512Mechanism()))
+	}
+
+	c, err := kgo.NewClient(options...)
+	if err != nil {
+		q.t.Fatal(err)
+	}
+	q.t.Cleanup(c.Close)
+	return c
+}
+
 func openLog(t *testing.T, c *client.Client, servers []string) *client.Log {
 	t.Helper()
 	log, err := c.OpenLog(servers, 0)
@@ -238,30 +266,39 @@ func (q *auditedQuorum) bootstrapServers() []string {
 		return []string{q.voters[0].advertised, q.voters[1].advertised, q.voters[2].advertised}
 	}
 
+	address := serve(q.t, q.forward)
+	if q.names {
+		address = strings.Replace(address, "127.0.0.1", "localhost", 1)
+	}
+	return []string{address}
+}
+
+// serve handles connections on a free port until the test ends, and returns its address.
+func serve(t *testing.T, handle func(net.Conn)) string {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		q.t.Fatal(err)
+		t.Fatal(err)
 	}
-	var proxying sync.WaitGroup
-	proxying.Go(func() {
+
+	var serving sync.WaitGroup
+	serving.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			proxying.Go(func() { q.forward(conn) })
+			serving.Go(func() {
+				defer conn.Close()
+				handle(conn)
+			})
 		}
 	})
-	q.t.Cleanup(func() { // the clients start later, and so have ended
+	t.Cleanup(func() { // the clients start later, and so have ended
 		l.Close()
-		proxying.Wait()
+		serving.Wait()
 	})
-
-	if q.names {
-		return []string{strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1)}
-	}
-	return []string{l.Addr().String()}
+	return l.Addr().String()
 }
 
 // forward connects a client to a random member that is ready.
 func (q *auditedQuorum) forward(conn net.Conn) {
-	defer conn.Close()
 	var ready []string
 	for address := range q.endpoints.Range {
 		ready = append(ready, address.(string))

@@ -57,16 +57,18 @@ func TestVersionsPassTheAudit(t *testing.T) {
 }
 
 func TestAuditNoticesEachKindOfFault(t *testing.T) {
-	a, b, c := entry{key: "a", offset: 2}, entry{key: "b", offset: 5}, entry{key: "c", offset: 6}
+	a, b, c, d := entry{key: "a", offset: 2}, entry{key: "b", offset: 5}, entry{key: "c", offset: 6}, entry{key: "d", offset: 7}
 	for want, s := range map[string]stream{
 		"lost 1 of 2":      {role: writing, entries: []entry{a, {key: "x"}}},
 		"skipped offset 2": {role: reading, entries: []entry{b, c}},
 		"skipped offset 5": {role: grouped, entries: []entry{a, a, c}},
+		"skipped offset 6": {role: grouped, start: 6, entries: []entry{d}},
+		"had committed 3":  {role: grouped, start: 3, entries: []entry{a, b}},
 		"offset 2 twice":   {role: reading, entries: []entry{a, b, a}},
 		"x at offset 5":    {role: reading, entries: []entry{a, {key: "x", offset: 5}}},
 		"has ended":        {role: reading, entries: []entry{a}, failures: []string{"an exception"}},
 	} {
-		if got := s.fault([]entry{a, b, c}); !strings.Contains(got, want) {
+		if got := s.fault([]entry{a, b, c, d}); !strings.Contains(got, want) {
 			t.Errorf("got the fault %q, want %q", got, want)
 		}
 	}
@@ -116,6 +118,7 @@ const (
 	busy   activity = ""
 	idle   activity = "idle"   // the producers write nothing
 	paused activity = "paused" // the consumers do not poll
+	slow   activity = "slow"   // the members of groups take time for each record
 )
 
 // drawPlan draws an outage for each role, in a random order.
@@ -137,6 +140,10 @@ func drawPlan(r *rand.Rand) auditPlan {
 	return p
 }
 
+// groupsPerLibrary is more than one, so that the commits of other groups lie between the records
+// that a member has fetched, even in an audit of one library.
+const groupsPerLibrary = 2
+
 func (p auditPlan) run(t *testing.T, binary program, libraries []library, table *auditTable) {
 	t.Helper()
 	t.Logf("%s %+v with %v", clock(), p.deployment, libraries)
@@ -147,8 +154,11 @@ func (p auditPlan) run(t *testing.T, binary program, libraries []library, table 
 	var groups []*stream
 	for _, app := range a.applications {
 		hangs := p.tls && app.name == "kafka-python 2" // see "kafka-python" in docs/clients.md
-		if app.run != nil && !hangs {                  // quorum/client has no groups
-			groups = append(groups, a.newStream(app, grouped, ""))
+		if app.run == nil || hangs {                   // quorum/client has no groups
+			continue
+		}
+		for range groupsPerLibrary {
+			groups = append(groups, a.newGroup(app, fmt.Sprint("g", len(groups))))
 		}
 	}
 	a.startCopies(observerRack)
@@ -161,10 +171,8 @@ func (p auditPlan) run(t *testing.T, binary program, libraries []library, table 
 		}
 	}
 
-	for _, g := range groups {
-		a.closeActiveClient(g)
-	}
-	a.settle("closing the active member of each group")
+	a.closeTwice(groups)
+	a.settle("closing two members of each group")
 	reported := a.compareWithLog()
 	if p.timed {
 		a.checkDelays(reported, p)

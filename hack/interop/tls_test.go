@@ -23,17 +23,22 @@ func (d dev) userFile(user, name string) string {
 // login returns the environment with which the client programs authenticate as a user.
 func (d dev) login(t *testing.T, user, version string) program {
 	t.Helper()
-	settings, err := config.ReadProperties([]byte(readFile(t, d.userFile(user, "librdkafka.properties"))))
-	if err != nil {
-		t.Fatal(err)
-	}
 	// librdkafka has no setting for the version, but OpenSSL has.
 	openssl := writeFile(t, "openssl.cnf", "openssl_conf=all", "[all]", "ssl_conf=ssl", "[ssl]", "system_default=versions", "[versions]",
 		"MinProtocol="+version, "MaxProtocol="+version)
 	return program{
-		"env", "LOGIN_USER=" + user, "LOGIN_PASSWORD=" + settings["sasl.password"], "LOGIN_CA=" + d.userFile(user, "ca.crt"),
+		"env", "LOGIN_USER=" + user, "LOGIN_PASSWORD=" + d.password(t, user), "LOGIN_CA=" + d.userFile(user, "ca.crt"),
 		"LOGIN_TLS=" + version, "OPENSSL_CONF=" + openssl,
 	}
+}
+
+func (d dev) password(t *testing.T, user string) string {
+	t.Helper()
+	settings, err := config.ReadProperties([]byte(readFile(t, d.userFile(user, "librdkafka.properties"))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return settings["sasl.password"]
 }
 
 // Real clients authenticate over TLS 1.2 and 1.3, append, and read with a group. They report a wrong

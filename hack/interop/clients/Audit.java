@@ -16,6 +16,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** One client of the scenario "audit", which audit_clients_test.go describes. */
 record Audit(Properties settings, String topic, String role, String id, long intervalMs, long phaseMs) implements Runnable {
+    static final long WORK_MS = 10;
     static final Set<String> closed = ConcurrentHashMap.newKeySet();
 
     static void serve(Properties common, String protocol, String topic) {
@@ -29,7 +30,7 @@ record Audit(Properties settings, String topic, String role, String id, long int
 
             var settings = (Properties) common.clone();
             settings.put("client.rack", rack);
-            settings.put("auto.offset.reset", "earliest");
+            if (!role.equals("resume")) settings.put("auto.offset.reset", "earliest");
             if (!group.isEmpty()) {
                 settings.put("group.id", group);
                 settings.put("group.protocol", protocol);
@@ -75,13 +76,20 @@ record Audit(Properties settings, String topic, String role, String id, long int
             else consumer.assign(List.of(new TopicPartition(topic, 0)));
 
             while (!closed.contains(id)) {
-                for (var r : consumer.poll(Duration.ofSeconds(1))) System.out.println(id + " record " + r.key() + " " + r.offset());
+                for (var r : consumer.poll(Duration.ofSeconds(1))) {
+                    System.out.println(id + " record " + r.key() + " " + r.offset());
+                    if (role.equals("resume") && exists("CLIENT_SLOW")) Thread.sleep(WORK_MS);
+                }
                 if (!inGroup) waitWhileExists("CLIENT_PAUSE");
             }
         }
     }
 
+    static boolean exists(String variable) {
+        return new File(System.getenv(variable)).exists();
+    }
+
     static void waitWhileExists(String variable) throws InterruptedException {
-        while (new File(System.getenv(variable)).exists()) Thread.sleep(200);
+        while (exists(variable)) Thread.sleep(200);
     }
 }

@@ -20,6 +20,9 @@ type audited struct {
 	interval, phase       time.Duration
 }
 
+// work is the time that a slow member of a group takes for each record.
+const work = 10 * time.Millisecond
+
 func serveAudit(library string) {
 	run := map[string]func(audited, context.Context) error{
 		"franz-go": audited.franz, "sarama": audited.sarama, "kafka-go": audited.kafkaGo,
@@ -65,17 +68,23 @@ func (a audited) write(send func(key []byte) error) error {
 
 func (a audited) received(offset int64, key []byte) {
 	fmt.Println(a.id, "record", string(key), offset)
-	if a.group == "" {
+	switch {
+	case a.role == "resume" && exists("CLIENT_SLOW"):
+		time.Sleep(work)
+	case a.group == "":
 		waitWhileExists("CLIENT_PAUSE")
 	}
 }
 
 func waitWhileExists(variable string) {
-	for ; ; time.Sleep(200 * time.Millisecond) {
-		if _, err := os.Stat(os.Getenv(variable)); err != nil {
-			return
-		}
+	for exists(variable) {
+		time.Sleep(200 * time.Millisecond)
 	}
+}
+
+func exists(variable string) bool {
+	_, err := os.Stat(os.Getenv(variable))
+	return err == nil
 }
 
 func (a audited) franz(ctx context.Context) error {
@@ -119,7 +128,9 @@ func (a audited) sarama(ctx context.Context) error {
 
 	config := saramaConfig()
 	config.RackID = a.rack
-	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if a.role != "resume" {
+		config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	}
 	if a.group != "" {
 		group, err := sarama.NewConsumerGroup(servers, a.group, config)
 		if err != nil {

@@ -5,6 +5,7 @@ const { setTimeout: sleep } = require('timers/promises')
 const { login, settings } = require('./common')
 
 const [, , library, servers, topic] = process.argv
+const workMs = 10
 const describe = e => [e.message, ...[e.errors?.at(-1), e.cause].filter(Boolean).map(describe)].join(': ')
 
 async function write(id, { intervalMs, phaseMs }, send) {
@@ -16,8 +17,9 @@ async function write(id, { intervalMs, phaseMs }, send) {
   }
 }
 
-async function received(id, { key, offset }) {
+async function received(role, id, { key, offset }) {
   console.log(`${id} record ${key} ${offset}`)
+  if (role === 'resume' && existsSync(process.env.CLIENT_SLOW)) await sleep(workMs)
   while (existsSync(process.env.CLIENT_PAUSE)) await sleep(200)
 }
 
@@ -39,8 +41,8 @@ async function kafkajs({ role, id, group, rack, schedule, closed }) {
   })
   const stopped = new Promise(resolve => consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || resolve(payload.error)))
   await consumer.connect()
-  await consumer.subscribe({ topic, fromBeginning: true })
-  await consumer.run({ eachMessage: ({ message }) => received(id, message) })
+  await consumer.subscribe({ topic, fromBeginning: role !== 'resume' })
+  await consumer.run({ eachMessage: ({ message }) => received(role, id, message) })
   const error = await stopped
   if (!closing) throw error
 }
@@ -57,10 +59,11 @@ async function platformatic({ role, id, group, rack, schedule, closed }) {
   const consumer = new Consumer({ ...options, groupId: group, ...(rack && { clientRack: rack }) })
   consumer.on('error', e => console.log(id, 'error', describe(e)))
   const read = async () => {
+    const fallbackMode = role === 'resume' ? 'latest' : 'earliest'
     // Its automatic commit includes the records that the application has not taken from the stream yet.
-    const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest', autocommit: false })
+    const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode, autocommit: false })
     for await (const message of stream) {
-      await received(id, message)
+      await received(role, id, message)
       if (stream.readableLength === 0) await message.commit().catch(e => console.log(id, 'error', describe(e)))
     }
     throw new Error('the stream has ended')

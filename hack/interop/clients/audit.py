@@ -13,6 +13,8 @@ from typing import NoReturn
 
 from common import pure, rdkafka, say
 
+WORK_SECONDS = 0.01
+
 library, _, topic = sys.argv[1:4]
 closed: set[str] = set()
 logging.basicConfig(level=logging.WARNING)
@@ -43,6 +45,14 @@ class Client:
             except Exception as e:
                 say(self.id, "error", repr(e))
 
+    def reset(self, setting: str) -> dict[str, str]:
+        return {} if self.role == "resume" else {setting: "earliest"}
+
+    def received(self, key: bytes, offset: int) -> None:
+        say(self.id, "record", key.decode(), offset)
+        if self.role == "resume" and exists("CLIENT_SLOW"):
+            time.sleep(WORK_SECONDS)
+
     def polls(self) -> bool:
         while not self.group and exists("CLIENT_PAUSE"):
             time.sleep(0.2)
@@ -70,8 +80,8 @@ def librdkafka(c: Client) -> None:
 
         c.write(send)
 
-    settings = {"group.id": c.group or c.id, "enable.auto.commit": bool(c.group), "auto.offset.reset": "earliest", "client.rack": c.rack}
-    with closing(module.Consumer(rdkafka | settings)) as consumer:
+    settings = {"group.id": c.group or c.id, "enable.auto.commit": bool(c.group), "client.rack": c.rack}
+    with closing(module.Consumer(rdkafka | settings | c.reset("auto.offset.reset"))) as consumer:
         if c.group:
             consumer.subscribe([topic])
         else:
@@ -82,7 +92,7 @@ def librdkafka(c: Client) -> None:
             if m.error():
                 say(c.id, "error", m.error())
             else:
-                say(c.id, "record", m.key().decode(), m.offset())
+                c.received(m.key(), m.offset())
 
 
 def lock_kafka_python_caches() -> None:
@@ -113,7 +123,7 @@ def kafka_python(c: Client) -> None:
         c.write(lambda key: producer.send(topic, key=key, value=key).get())
 
     rack = {"client_rack": c.rack} if "client_rack" in module.KafkaConsumer.DEFAULT_CONFIG else {}
-    with closing(module.KafkaConsumer(**pure, **rack, group_id=c.group or None, auto_offset_reset="earliest")) as consumer:
+    with closing(module.KafkaConsumer(**pure, **rack, **c.reset("auto_offset_reset"), group_id=c.group or None)) as consumer:
         while not consumer.partitions_for_topic(topic):  # see kafka_python_reader in client.py
             time.sleep(0.1)
         if c.group:
@@ -123,7 +133,7 @@ def kafka_python(c: Client) -> None:
         while c.polls():
             for records in consumer.poll(5000).values():
                 for m in records:
-                    say(c.id, "record", m.key.decode(), m.offset)
+                    c.received(m.key, m.offset)
 
 
 async def aiokafka(c: Client) -> None:
@@ -136,12 +146,12 @@ async def aiokafka(c: Client) -> None:
 
             await asyncio.to_thread(c.write, send)
 
-    settings = {"group_id": c.group or None, "client_rack": c.rack or None, "auto_offset_reset": "earliest"}
+    settings = {"group_id": c.group or None, "client_rack": c.rack or None, **c.reset("auto_offset_reset")}
     async with module.AIOKafkaConsumer(topic, **pure, **settings) as consumer:
         while await asyncio.to_thread(c.polls):
             for records in (await consumer.getmany(timeout_ms=1000)).values():
                 for m in records:
-                    say(c.id, "record", m.key.decode(), m.offset)
+                    c.received(m.key, m.offset)
 
 
 libraries: dict[str, tuple[str, Callable[[Client], None]]] = {
