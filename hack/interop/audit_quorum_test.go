@@ -31,6 +31,7 @@ type deployment struct {
 	oneAddress bool // clients bootstrap through a proxy, as with a Service, and not from a list
 	tls        bool
 	lines      []string // for every member's configuration
+	gate       *gate    // if set, all requests of clients pass it; it needs plaintext and IP addresses
 }
 
 // observerRack is the rack of all observers.
@@ -77,6 +78,8 @@ func startAuditedQuorum(t *testing.T, binary program, d deployment) *auditedQuor
 func (q *auditedQuorum) newMember(id int) *auditedMember {
 	m := &member{id: id, address: newAddress(), observer: id >= 1000}
 	switch {
+	case q.gate != nil:
+		return &auditedMember{member: m, listens: m.client(), advertised: q.gate.relayTo(q.t, m.client())}
 	case q.names:
 		address := newLocalhostAddress(q.t)
 		return &auditedMember{member: m, listens: address, advertised: address}
