@@ -68,7 +68,6 @@ func (w *world) reconcile() {
 	}
 }
 
-
 // contentOf returns the exported fields of a Snapshot as JSON. It converts those that have no such form.
 func contentOf(s *observe.Snapshot) string {
 	external := map[string]any{"status": s.External.Status}

@@ -22,6 +22,9 @@ import (
 //
 // An expired certificate that the server presents is an outage, because no setting of the client
 // helps. An expired CA in the client's truststore, or an expired client certificate, is a refusal.
+//
+// A refusal can follow an attempt whose response was lost. So a write may still be committed if its
+// error also matches ErrUnknownOutcome, or the error of its context.
 func IsRefusal(err error) bool {
 	if e, ok := errors.AsType[*refusedError](err); ok {
 		err = e.refusal
