@@ -100,6 +100,15 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 			o:    build(3, 0, twoBadCommits, lastWasBroken, withRevision(wanted, 0, 1), waiting("Unschedulable", 1), noPod(2), noView),
 			want: []string{wanted},
 		},
+		"another voter cannot pull the stable image": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), withRevision(old, 1), waiting("ImagePullBackOff", 0, 1), noPod(2), noView),
+			want: []string{wanted},
+		},
+		"another voter on the stable revision has no node": {
+			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0),
+				withRevision(old, 1), waiting("Unschedulable", 1), noPod(2), noView),
+			want: []string{old},
+		},
 		"the update has broken an observer": {
 			o:    build(3, 1, twoBadCommits, stable(old), withRevision(wanted, 1000), waiting("ImagePullBackOff", 1000), noPod(0, 1, 2), noView),
 			want: []string{old, old, old},
@@ -189,6 +198,30 @@ func TestARepairThatMayHaveFailedNeedsARestartAfterTheLossOfAllPods(t *testing.T
 	m.want.RestartedAt = m.now
 	m.run(200)
 	m.settle(300)
+}
+
+// The operator cannot tell the first voter's own fault from one of the repair, so it names the next command.
+func TestARepairReachesTheOtherVotersAlthoughTheFirstCannotStart(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	m.settle(300)
+	m.imageGone["r1"] = true
+	m.revision = "repair"
+	m.noImage = map[int32]bool{0: true}
+	m.want.Namespace = "shop"
+	clear(m.pods)
+
+	for _, id := range []int32{1, 2} {
+		m.run(200)
+		if advice := "run: kubectl delete pod -n shop " + m.pods[id].Name; !strings.Contains(m.status.Message, advice) {
+			t.Fatalf("the status is %q, want the advice %q\n%s", m.status.Message, advice, m)
+		}
+		delete(m.pods, id)
+	}
+
+	m.run(200)
+	if m.leader < 0 {
+		t.Errorf("there is no leader; the status is %q\n%s", m.status.Message, m)
+	}
 }
 
 func (m *model) run(reconciles int) {

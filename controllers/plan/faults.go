@@ -144,10 +144,14 @@ func (o Observation) describeProblem(problem, detail, claim string) string {
 		text += fmt.Sprintf("; PVC %s names no StorageClass, and the cluster has no default", c.Name)
 	case unschedulable && strings.Contains(detail, "selector"):
 		text += "; check nodeSelector and affinity in the podTemplate"
-	case slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "InvalidImageName"}, problem) && detail != "":
+	case isImageProblem(problem) && detail != "":
 		text += "; check spec.image and the image pull secrets"
 	}
 	return text
+}
+
+func isImageProblem(problem string) bool {
+	return slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "InvalidImageName"}, problem)
 }
 
 // silentNode tells the user what to do about an unreachable node. It never advises only force-deleting

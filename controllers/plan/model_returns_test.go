@@ -120,7 +120,7 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	}
 
 	known := m.knownRevisions(c)
-	i := slices.IndexFunc(known, func(revision string) bool { return m.hasRun[revision] && m.admits(revision) })
+	i := slices.IndexFunc(known, func(revision string) bool { return m.hasRun[revision] && !m.imageGone[revision] && m.admits(revision) })
 	if i < 0 {
 		return
 	}

@@ -149,7 +149,7 @@ func noQuorum(o Observation) (Step, bool) {
 	if able < need {
 		tooFew := fmt.Sprintf("%d of %d voters run and can append, %d needed", able, len(vs), need)
 		if broken := firstBrokenVoter(o); broken.Cause() == Present {
-			return stallFor(broken.Subject, broken.Reason, "%s: %s", tooFew, broken.Message)
+			return stallFor(broken.Subject, broken.Reason, "%s: %s%s", tooFew, broken.Message, adviseWantedRevision(o))
 		}
 		if o.Revision.Invalid != "" {
 			return invalidTemplate(o)
