@@ -15,7 +15,7 @@ import (
 
 func TestACachedReconcileDoesNotAskTheBackup(t *testing.T) {
 	api := fake.NewClientBuilder().Build()
-	r := &Reader{Now: time.Now, SecretsTTL: time.Minute, Cache: api, APIReader: api, Poller: poll.New(nil, 1, time.Minute)} // a request would panic
+	r := &Reader{Now: time.Now, Cache: api, APIReader: api, Poller: poll.New(nil, 1, time.Minute)} // a request would panic
 	s := appending(fixture.Now, 100)
 	s.cached, s.ResponsesCurrent = true, true
 	s.Quorum.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: v1alpha1.BackupLocation{URL: "s3://b"}}

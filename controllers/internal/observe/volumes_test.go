@@ -34,7 +34,7 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelHostname: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}}
 	off := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2", Labels: map[string]string{corev1.LabelHostname: "off"}}}
 	off.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}}
-	r := &Reader{Now: time.Now, SecretsTTL: time.Minute, APIReader: readerOf(node, off, volume(corev1.LabelHostname, "off"),
+	r := &Reader{Now: time.Now, APIReader: readerOf(node, off, volume(corev1.LabelHostname, "off"),
 		volume(corev1.LabelHostname, "drained"), volume(corev1.LabelHostname, "deleted"), volume(corev1.LabelTopologyZone, "empty-zone"))}
 	for name, want := range map[string]plan.PinnedNode{
 		"drained":    {Name: "n1", Cordoned: true},
@@ -58,7 +58,7 @@ func TestOnlyAReadThatMaySucceedLaterLeavesTheNodeUnknown(t *testing.T) {
 		fail := func(context.Context, client.WithWatch, client.ObjectKey, client.Object, ...client.GetOption) error {
 			return failure
 		}
-		r := &Reader{Now: time.Now, SecretsTTL: time.Minute, APIReader: fake.NewClientBuilder().WithInterceptorFuncs(interceptor.Funcs{Get: fail}).Build()}
+		r := &Reader{Now: time.Now, APIReader: fake.NewClientBuilder().WithInterceptorFuncs(interceptor.Funcs{Get: fail}).Build()}
 		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{Unknown: unknown}) {
 			t.Errorf("after %v the volume is pinned to %+v, want Unknown: %t", failure, got, unknown)
 		}
@@ -79,7 +79,7 @@ func TestAFailedSearchByNameLeavesTheNodeUnknown(t *testing.T) {
 		}
 		return nil
 	}
-	r := &Reader{Now: time.Now, SecretsTTL: time.Minute, APIReader: fake.NewClientBuilder().WithObjects(volume).WithInterceptorFuncs(interceptor.Funcs{List: failByName}).Build()}
+	r := &Reader{Now: time.Now, APIReader: fake.NewClientBuilder().WithObjects(volume).WithInterceptorFuncs(interceptor.Funcs{List: failByName}).Build()}
 	if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{Unknown: true}) {
 		t.Errorf("the volume is pinned to %+v, want an unknown node", got)
 	}
@@ -118,7 +118,7 @@ func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 			PersistentVolumeSource: row.source,
 			NodeAffinity:           &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: row.where}}}},
 		}}
-		r := &Reader{Now: time.Now, SecretsTTL: time.Minute, APIReader: readerOf(volume,
+		r := &Reader{Now: time.Now, APIReader: readerOf(volume,
 			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "drained", Labels: map[string]string{topolvm: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}},
 			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "new"}})}
 		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != row.want {
@@ -139,7 +139,7 @@ func TestAVolumeThatOtherNodesCanMountIsNotGone(t *testing.T) {
 	} {
 		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
 		volume.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: terms}}
-		r := &Reader{Now: time.Now, SecretsTTL: time.Minute, APIReader: readerOf(volume)}
+		r := &Reader{Now: time.Now, APIReader: readerOf(volume)}
 		if got := r.pinnedTo(t.Context(), "v", excludesNone); got != (plan.PinnedNode{}) {
 			t.Errorf("a volume for %s is pinned to %+v, want no node", name, got)
 		}
