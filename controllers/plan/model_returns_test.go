@@ -120,7 +120,9 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	}
 
 	known := m.knownRevisions(c)
-	i := slices.IndexFunc(known, func(revision string) bool { return m.hasRun[revision] && !m.imageGone[revision] && m.admits(revision) })
+	i := slices.IndexFunc(known, func(revision string) bool {
+		return m.hasRun[revision] && m.admits(revision) && !m.aVoterCannotPull(revision)
+	})
 	if i < 0 {
 		return
 	}
@@ -132,4 +134,13 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	if hasItToo || a.Revision != m.revision {
 		m.fail("voter %d gets revision %s, which has run on no member, although %s works\n%s", a.NodeID, a.Revision, known[i], m)
 	}
+}
+
+// aVoterCannotPull reports whether a revision is seen not to work. After its image has returned, the
+// operator cannot know better until the kubelet has retried.
+func (m *model) aVoterCannotPull(revision string) bool {
+	return slices.ContainsFunc(m.voters(), func(e entry) bool {
+		p := m.pods[e.id]
+		return p != nil && p.Revision == revision && p.Problem == "ImagePullBackOff"
+	})
 }
