@@ -206,9 +206,6 @@ func TestHighlightsHaveThreeRoundsAndOurWorstFigure(t *testing.T) {
 	worst, shown := r.allDeficits()[0], false
 	for _, h := range highlights {
 		shown = shown || (h.row.label == worst.row.label && h.ours == worst.ours)
-		if h.row.scenario == stopped.scenario && r.setup["quorum"] == "0.13.0" {
-			continue // that version's benchmark had no such scenario
-		}
 		if rounds := len(r.sorted(h.row, h.ours.system)); rounds < 3 {
 			t.Errorf("%q has %d rounds, want at least 3", h.row.label, rounds)
 		}
