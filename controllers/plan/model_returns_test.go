@@ -19,6 +19,8 @@ type returnState struct {
 	withoutService []int32
 	// waited is the number of reconciles for which each PVC has been owed a Pod.
 	waited map[string]int
+	// breaksAddress is nil in histories without changes of spec.advertisedAddress.
+	breaksAddress func(CreateMemberPod) bool
 }
 
 // checkCopies requires that no action names a user's PVC, and that only Pods are repaired beside one.
@@ -111,7 +113,7 @@ func (m *model) knownRevisions(c *modelClaim) []string {
 
 // checkUntriedRevision requires that at most one voter gets a revision that has run on no member,
 // while a known revision has run and is admitted. Nor may a voter get such a revision once the spec
-// has left it. A Pod without a node has not tried its revision.
+// has left it, unless all others would break its address. A Pod without a node has not tried its revision.
 func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	c := m.claims[a.Claim]
 	votes := c != nil && slices.Contains(m.voters(), entry{id: a.NodeID, dir: c.dir})
@@ -119,20 +121,20 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 		return
 	}
 
-	known := m.knownRevisions(c)
-	i := slices.IndexFunc(known, func(revision string) bool {
-		return m.hasRun[revision] && m.admits(revision) && !m.aVoterCannotPull(revision)
-	})
-	if i < 0 {
-		return
-	}
-
 	hasItToo := slices.ContainsFunc(m.voters(), func(e entry) bool {
 		p := m.pods[e.id]
 		return m.isVoter(e.id) && p.Revision == a.Revision && p.Node != ""
 	})
-	if hasItToo || a.Revision != m.revision {
-		m.fail("voter %d gets revision %s, which has run on no member, although %s works\n%s", a.NodeID, a.Revision, known[i], m)
+	for _, known := range m.knownRevisions(c) {
+		if !m.hasRun[known] || !m.admits(known) || m.aVoterCannotPull(known) {
+			continue
+		}
+
+		other := CreateMemberPod{NodeID: a.NodeID, Claim: a.Claim, Revision: known}
+		breaksAddress := m.returns.breaksAddress != nil && m.returns.breaksAddress(other)
+		if hasItToo || (a.Revision != m.revision && !breaksAddress) {
+			m.fail("voter %d gets revision %s, which has run on no member, although %s works\n%s", a.NodeID, a.Revision, known, m)
+		}
 	}
 }
 

@@ -197,12 +197,9 @@ func revisionBeforeAddressChange(o Observation, m member) string {
 		return ""
 	}
 
-	for _, name := range []string{cmp.Or(servingRevisions(o)...), last} {
-		if o.hasOldRevision(name) && o.advertises(name) != o.Services.Wanted {
-			return name
-		}
-	}
-	return ""
+	hasNewAddress := func(revision string) bool { return o.advertises(revision) == o.Services.Wanted }
+	revisions := slices.DeleteFunc(workingRevisions(o, m), hasNewAddress)
+	return cmp.Or(firstUnbroken(o, m, revisions), cmp.Or(revisions...))
 }
 
 func (s MemberServices) relevant() bool { return s.Wanted || len(s.Advertising) > 0 || len(s.Live) > 0 }

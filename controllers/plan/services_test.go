@@ -120,6 +120,38 @@ func TestTheOnlyVoterKeepsItsAddressInADrain(t *testing.T) {
 	}
 }
 
+func TestALostVoterKeepsItsAddressWithTheBestRevision(t *testing.T) {
+	const untried = "untried"
+	lostAfterTwoCommits := func(o *Observation) {
+		o.Revisions = append(o.Revisions, OldRevision{Name: untried, UID: "u-untried", Config: "u-untried"})
+		o.Memory.Update.StableRevision = oldRevision
+		o.Memory.PodRevisions["c2"] = untried
+	}
+	othersCannotPull := pods(func(p *Pod) { p.Running, p.Ready, p.Problem = false, false, "ImagePullBackOff" }, 0, 1)
+	advertising := func(revisions ...string) change {
+		return func(o *Observation) { o.Services.Advertising = revisions }
+	}
+
+	for name, tc := range map[string]struct {
+		changes []change
+		want    string
+	}{
+		"the stable one before its last":           {changes: []change{noPod(0), noPod(1)}, want: oldRevision},
+		"its last, if the stable one cannot start": {changes: []change{othersCannotPull}, want: untried},
+		"its last, if no other has its address":    {changes: []change{advertising(oldRevision)}, want: untried},
+	} {
+		t.Run(name, func(t *testing.T) {
+			changes := []change{addressChange(true), withServices(0, 1, 2), certificateLacksNames, lostAfterTwoCommits, noPod(2), noView}
+			actions := Next(build(3, 0, append(changes, tc.changes...)...)).Actions
+
+			var want Action = CreateMemberPod{NodeID: 2, Claim: "c2", Revision: tc.want}
+			if !slices.Contains(actions, want) {
+				t.Errorf("got %+v, want %+v", actions, want)
+			}
+		})
+	}
+}
+
 func TestAMissingServiceDelaysOnlyAMemberWithoutAVote(t *testing.T) {
 	triedBefore := func(o *Observation) { o.Memory.WithoutPod = []int32{1001} }
 	updating := func(o *Observation) {
@@ -241,9 +273,15 @@ func TestAddressHistories(t *testing.T) {
 	playAll(t, max(*histories/50, 25), func(seed uint64) string { return playAddresses(seed, func(*Observation) {}) })
 }
 
-func TestHistoryInWhichAQuotaRejectsTheServiceOfARetainedObserver(t *testing.T) {
-	if failure := playAddresses(912, func(*Observation) {}); failure != "" {
-		t.Error(failure)
+func TestAddressHistoriesThatOnceFailed(t *testing.T) {
+	for _, seed := range []uint64{
+		279,  // the only voter is lost with an untried revision, and the stable one has the same address
+		912,  // a quota rejects the Service of a retained observer
+		1693, // only a lost voter's last revision has an address that clients can verify
+	} {
+		if failure := playAddresses(seed, func(*Observation) {}); failure != "" {
+			t.Errorf("history %d: %s", seed, failure)
+		}
 	}
 }
 
@@ -286,6 +324,7 @@ func playAddresses(seed uint64, hide change) string {
 	failure := playOperations(seed, func(m *model) {
 		h.model = m
 		m.intercept = h.execute
+		m.returns.breaksAddress = h.breaksAddress
 		m.conclude = func(o Observation, s Step, out Outcome) Finding { return Conclude(h.add(o), s, out) }
 		m.plan = func(o Observation) Step {
 			h.drawFaults()
@@ -375,17 +414,24 @@ func (h *addresses) selectPod(a SelectPod) {
 }
 
 func (h *addresses) checkNewPod(a CreateMemberPod) {
-	last := h.memory.PodRevisions[a.Claim]
-	lacksService := h.advertises(a.Revision) && !h.services[a.NodeID]
-	changes := last != "" && h.advertises(last) != h.advertises(a.Revision)
-	toSpec := h.advertises(a.Revision) == h.advertises(h.revision)
-
-	if changes && toSpec && (h.lacksNames || lacksService) {
+	if h.breaksAddress(a) {
 		h.fail("member %d changes its address to one that does not work\n%s", a.NodeID, h.model)
 	}
-	if lacksService && toSpec && a.NodeID >= v1alpha1.FirstObserverID {
+	if h.lacksService(a) && h.advertises(h.revision) && a.NodeID >= v1alpha1.FirstObserverID {
 		h.fail("observer %d starts without its Service\n%s", a.NodeID, h.model)
 	}
+}
+
+// breaksAddress reports whether a Pod would give its member the spec's kind of address before that works.
+func (h *addresses) breaksAddress(a CreateMemberPod) bool {
+	last := h.memory.PodRevisions[a.Claim]
+	changes := last != "" && h.advertises(last) != h.advertises(a.Revision)
+	toSpec := h.advertises(a.Revision) == h.advertises(h.revision)
+	return changes && toSpec && (h.lacksNames || h.lacksService(a))
+}
+
+func (h *addresses) lacksService(a CreateMemberPod) bool {
+	return h.advertises(a.Revision) && !h.services[a.NodeID]
 }
 
 // checkEnd requires a Service for each member, and no other but those of retained PVCs.
