@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -71,17 +70,6 @@ func warningsAmong(announced []string) []string {
 	return slices.DeleteFunc(announced, func(e string) bool { return !strings.HasPrefix(e, "Warning ") })
 }
 
-func expectCondition(t *testing.T, s *v1alpha1.MetadataQuorumStatus, stalled bool, reason, says string) {
-	t.Helper()
-	kind := v1alpha1.ConditionReconciling
-	if stalled {
-		kind = v1alpha1.ConditionStalled
-	}
-	if c := meta.FindStatusCondition(s.Conditions, kind); c == nil || c.Reason != reason || !strings.Contains(c.Message, says) {
-		t.Errorf("%s is %v, want reason %s and %q", kind, c, reason, says)
-	}
-}
-
 func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 	mount := eventsv1.Event{Type: "Warning", Reason: "FailedMount", Note: "no such disk", DeprecatedLastTimestamp: metav1.NewTime(fixture.Now.Add(-time.Second))}
 	later := func(reason string) eventsv1.Event {
@@ -109,7 +97,7 @@ func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 				})
 				observe.ObserveWarnings(r, t.Context(), s)
 				next, _ := planned(t, s)
-				expectCondition(t, &next, c.stalled, v1alpha1.ReasonMemberNotReady, c.says)
+				fixture.ExpectCondition(t, &next, c.stalled, v1alpha1.ReasonMemberNotReady, c.says)
 			}
 			if c.api.Reads != c.reads {
 				t.Errorf("three passes read events %d times, want %d", c.api.Reads, c.reads)
@@ -130,7 +118,7 @@ func TestSecurityThatNeedsAUserStallsWithAnEvent(t *testing.T) {
 		s.Security = &observe.Security{Plan: p}
 		s.Obs.Security, s.Obs.Memory.Ready = observe.SecurityFact(s.Security), true
 		next, got := planned(t, s)
-		expectCondition(t, &next, true, p.Reason, "")
+		fixture.ExpectCondition(t, &next, true, p.Reason, "")
 		if len(got) != 1 || !strings.HasPrefix(got[0], "Warning "+p.Reason) {
 			t.Errorf("%s: the events are %q, want one warning", p.Reason, got)
 		}

@@ -260,13 +260,13 @@ func TestAVolumeThatStaysUnreadableStallsTheUpdate(t *testing.T) {
 	}
 	s := trouble(unreadableAfter(0))
 	first := statusAfter(s, plan.Next(s.Obs), nil)
-	expectCondition(t, &first, false, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
+	fixture.ExpectCondition(t, &first, false, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
 	if first.WaitingSince == nil {
 		t.Error("the status does not record since when the read fails")
 	}
 	s = trouble(unreadableAfter(s.Obs.Want.MemberTimeout + time.Second))
 	later := statusAfter(s, plan.Next(s.Obs), nil)
-	expectCondition(t, &later, true, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
+	fixture.ExpectCondition(t, &later, true, v1alpha1.ReasonApplying, "cannot read the PV of PVC c2")
 	if got := stallOf(reconciled(later, noTrouble)); got != "" {
 		t.Errorf("a successful read leaves the stall %s", got)
 	}
@@ -274,7 +274,7 @@ func TestAVolumeThatStaysUnreadableStallsTheUpdate(t *testing.T) {
 
 func TestFormatPodsThatWaitAreCalledHarmless(t *testing.T) {
 	s := reconciled(v1alpha1.MetadataQuorumStatus{}, forming(corev1.PodSucceeded, corev1.PodSucceeded, corev1.PodPending))
-	expectCondition(t, &s, false, v1alpha1.ReasonBootstrapping, "CrashLoopBackOff are harmless")
+	fixture.ExpectCondition(t, &s, false, v1alpha1.ReasonBootstrapping, "CrashLoopBackOff are harmless")
 	if !strings.Contains(s.Members[0].Message, "restarts are harmless") || !strings.Contains(s.Members[2].Message, "waiting for Pod q-2-format") {
 		t.Errorf("the members are %+v", s.Members)
 	}
