@@ -81,6 +81,14 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 		return build(3, 1, append([]change{twoBadCommits, stable(oldRevision), noPod(0, 1, 2, 1000), noView}, changes...)...)
 	}
 	lastWasBroken := func(o *Observation) { o.Memory.PodRevisions["c2"] = "broken" }
+	votersAlike := func(o *Observation) { o.Revision.VotersAlike = []string{"broken"} }
+	placedAlike := func(o *Observation) { o.Revision.VotersPlacedAlike = true }
+	noNodeFor := func(d time.Duration, id int32) change {
+		return func(o *Observation) {
+			waiting("Unschedulable", id)(o)
+			pods(func(p *Pod) { p.Node, p.Created = "", now.Add(-d) }, id)(o)
+		}
+	}
 	const wanted, old = newRevision, oldRevision
 	for name, c := range map[string]struct {
 		o    Observation
@@ -114,9 +122,43 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 			want: []string{old, old, old},
 		},
 		"the observers' settings have changed since the update broke a voter": {
-			o: build(3, 0, twoBadCommits, stable(old), withRevision("broken", 2), waiting("ImagePullBackOff", 2), noPod(0, 1), noView,
-				func(o *Observation) { o.Revision.VotersAlike = []string{"broken"} }),
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision("broken", 2), waiting("ImagePullBackOff", 2), noPod(0, 1), noView, votersAlike),
 			want: []string{old, old},
+		},
+		"the observers' settings have changed since the update left a voter without a node": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision("broken", 2), noNodeFor(time.Hour, 2), noPod(1), noView, votersAlike),
+			want: []string{old},
+		},
+		"an observer runs the update, but its template may differ": {
+			o:    build(3, 1, twoBadCommits, stable(old), withRevision(wanted, 1000), noPod(1, 2), noView),
+			want: []string{wanted, old},
+		},
+		"the first voter was lost moments ago, and waits for a node": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 2), noNodeFor(time.Second, 2), placedAlike, noPod(1), noView),
+			want: []string{old},
+		},
+		"the first voter gets no node, and so cannot try a repair": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 2), noNodeFor(problemGrace, 2), placedAlike, noPod(1), noView),
+			want: []string{wanted},
+		},
+		"one crash with the stable revision does not keep it from several voters": {
+			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), crashed("", 3),
+				noPod(0, 1, 2), noView),
+			want: []string{old, old, old},
+		},
+		"nor from one, while others are starting with it": {
+			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), crashed("", 3),
+				waiting("", 0, 1), pods(func(p *Pod) { p.Created = now }, 0, 1), noPod(2), noView),
+			want: []string{old},
+		},
+		"the only other voter with the stable revision crashes": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), crashed("", 1), noPod(2), noView),
+			want: []string{wanted},
+		},
+		"it crashes because of its disk": {
+			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), crashed("NOT_WRITABLE", 1),
+				noPod(2), noView),
+			want: []string{old},
 		},
 	} {
 		var got []string

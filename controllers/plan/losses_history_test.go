@@ -41,14 +41,14 @@ func TestPlantedBugsInQuotasAndLossesAreFound(t *testing.T) {
 				return verdict(o, named)
 			}
 		}},
-		{"a voter falls back only to a revision that runs now", "has run on no member", func(m *model) {
+		{"a voter falls back only to a revision that runs now", "has run on no voter", func(m *model) {
 			m.plan = editNewPods(func(o Observation, a *CreateMemberPod) {
 				if !serves(o, a.Revision) && revisionStored(o) {
 					a.Revision = o.Revision.Name
 				}
 			})
 		}},
-		{"a voter prefers its last revision to the stable one", "has run on no member", func(m *model) {
+		{"a voter prefers its last revision to the stable one", "has run on no voter", func(m *model) {
 			m.plan = editNewPods(func(o Observation, a *CreateMemberPod) {
 				if last := o.lastRevision(a.NodeID); a.Revision != o.Revision.Name && !serves(o, a.Revision) && last != "" {
 					a.Revision = last

@@ -204,7 +204,8 @@ func (o Observation) onOldRevision(p *Pod) bool {
 }
 
 // revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
-// or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions.
+// or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions. A member
+// that would lose its node or its address with it gets revisionToKeep.
 //
 // If the wanted revision has not run successfully yet, the member gets an older revision that a voter
 // still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to a spec
@@ -220,12 +221,13 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 	if m.observer && slices.Contains(o.Revision.SameQuota, fallback) {
 		o.Revision.PlacedAlike = true
 	}
+	hasRun := serves(o, wanted) || (m.observer && runs(o)) // observers may have another template than voters
 	switch {
 	case revisionUnavailable(o) && len(workingRevisions(o, m)) > 0:
 		return workingRevisions(o, m)[0]
 	case !revisionStored(o):
 		return ""
-	case !revisionFailsElsewhere(o, m) && (!tried || runs(o)):
+	case !revisionFailsElsewhere(o, m) && (!tried || hasRun):
 		return wanted
 	case m.observer: // on a revision that no voter runs, the rollout would restart it again and again
 		return cmp.Or(fallback, wanted)
@@ -260,7 +262,11 @@ func (o Observation) predictsFailure(m, next member) bool {
 	}
 
 	switch withoutVote := o.entry(m.id) == nil; {
-	case o.unschedulableAnyway(m.pod), m.observer && o.unreachable(m.pod):
+	case o.unschedulableAnyway(m.pod):
+		// Voters that are lost together wait for nodes together, and m is the one that tries the revision.
+		// A voter that gets no node must not hold back a repair for long.
+		return alike && !wantedHasWorked(o) && o.Now.Sub(m.pod.Created) < problemGrace
+	case m.observer && o.unreachable(m.pod):
 		return false
 	case withoutVote && m.pod.ErrorCode == foreignData: // it has bound another cluster's volume
 		return false
@@ -351,7 +357,7 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 	// A voter's node that may come back is no excuse. The revision may exclude it too, and must not reach a second voter.
 	observer := p.NodeID >= v1alpha1.FirstObserverID
 	volumeNodeUnavailable := c != nil && (c.PinnedTo.Gone || (observer && (c.PinnedTo.NotReady || c.PinnedTo.closed())))
-	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || volumeNodeUnavailable
+	return o.onOldRevision(p) || o.placedAlike(p.NodeID) || volumeNodeUnavailable
 }
 
 // runs reports whether any member runs the wanted revision.

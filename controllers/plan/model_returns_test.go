@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -111,9 +112,9 @@ func (m *model) knownRevisions(c *modelClaim) []string {
 	return slices.DeleteFunc(known, func(revision string) bool { return !slices.Contains(m.revisions, revision) })
 }
 
-// checkUntriedRevision requires that at most one voter gets a revision that has run on no member,
+// checkUntriedRevision requires that at most one voter gets a revision that has run on no voter,
 // while a known revision has run and is admitted. Nor may a voter get such a revision once the spec
-// has left it, unless all others would break its address. A Pod without a node has not tried its revision.
+// has left it, unless all others would break its address. A Pod that has had no node for a minute does not count.
 func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	c := m.claims[a.Claim]
 	votes := c != nil && slices.Contains(m.voters(), entry{id: a.NodeID, dir: c.dir})
@@ -123,17 +124,20 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 
 	hasItToo := slices.ContainsFunc(m.voters(), func(e entry) bool {
 		p := m.pods[e.id]
-		return m.isVoter(e.id) && p.Revision == a.Revision && p.Node != ""
+		return m.isVoter(e.id) && p.Revision == a.Revision && (p.Node != "" || m.now.Sub(p.Created) < problemGrace)
+	})
+	isLostAlone := !slices.ContainsFunc(slices.Collect(maps.Values(m.claims)), func(other *modelClaim) bool {
+		return other != c && other.NodeID < v1alpha1.FirstObserverID && m.pods[other.NodeID] == nil && m.owesPod(other)
 	})
 	for _, known := range m.knownRevisions(c) {
-		if !m.hasRun[known] || !m.admits(known) || m.aVoterCannotPull(known) {
+		if !m.hasRun[known] || !m.admits(known) || (isLostAlone && m.aVoterCannotPull(known)) {
 			continue
 		}
 
 		other := CreateMemberPod{NodeID: a.NodeID, Claim: a.Claim, Revision: known}
 		breaksAddress := m.returns.breaksAddress != nil && m.returns.breaksAddress(other)
 		if hasItToo || (a.Revision != m.revision && !breaksAddress) {
-			m.fail("voter %d gets revision %s, which has run on no member, although %s works\n%s", a.NodeID, a.Revision, known, m)
+			m.fail("voter %d gets revision %s, which has run on no voter, although %s works\n%s", a.NodeID, a.Revision, known, m)
 		}
 	}
 }

@@ -93,7 +93,7 @@ type model struct {
 
 	quotas    *podQuotas      // nil in the histories that draw none
 	imageGone map[string]bool // revisions whose Pods no longer start, unless they have run before
-	hasRun    map[string]bool // revisions that have run on a member
+	hasRun    map[string]bool // revisions that have run on a voter
 	restarts  map[int32]int   // how often the operator has stopped each member while it ran
 
 	status   modelStatus
@@ -403,7 +403,9 @@ func (m *model) kubelet() {
 			p.Phase, p.Running, p.Started, p.Problem, p.caughtUp = corev1.PodRunning, true, m.now, "", time.Time{}
 			p.AddressSince = cmp.Or(p.AddressSince, m.now)
 			m.started = true
-			m.hasRun[p.Revision] = true
+			if id < v1alpha1.FirstObserverID {
+				m.hasRun[p.Revision] = true
+			}
 			if c.dir == "" { // as `quorum run` on an empty disk
 				c.dir = "own-" + string(m.uid())
 			}
