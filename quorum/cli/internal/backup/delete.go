@@ -92,8 +92,8 @@ func (p *process) deleteExpired(ctx context.Context, catalog *Catalog, checked *
 		if hidden || c.end().Compare(checked.end()) > 0 {
 			continue
 		}
-		if err := catalog.Delete(ctx, c); errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("%w; %s", err, lifecycleAdvice)
+		if err := catalog.Delete(ctx, c); errors.Is(err, fs.ErrPermission) && p.Store.IsBucket() {
+			return fmt.Errorf("%w; %s", err, lockAdvice)
 		} else if err != nil {
 			return err
 		}

@@ -5,8 +5,12 @@ import "errors"
 // A bucket's lifecycle rule expires each object by its own age. It therefore takes the beginning of
 // the oldest chain first, and leaves the rest of that chain for as long as the chain was written.
 
-const lifecycleAdvice = "if a lifecycle rule expires the bucket's objects, " +
-	"set the backup's retention to 0s (--retention, or retention in the resource)"
+// Only buckets get this advice, because a backup that deletes nothing would fill a volume.
+const (
+	zeroRetention   = "set the backup's retention to 0s (--retention, or retention in the resource)"
+	lifecycleAdvice = "if a lifecycle rule expires the bucket's objects, " + zeroRetention
+	lockAdvice      = "if the bucket is meant to refuse deletions, " + zeroRetention
+)
 
 // lostBeginning reports whether the chain's manifest or a part of its base does not exist.
 func (c *Chain) lostBeginning() bool {

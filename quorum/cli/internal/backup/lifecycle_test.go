@@ -150,6 +150,7 @@ func TestOnlyTheOldestChainsMayLoseTheirBeginning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, oneVoter, func(w *world) {
+				w.store = asBucket{w.store}
 				w.storeChains(3)
 				chains := w.chains()
 				test.damage(w, chains)
@@ -182,9 +183,22 @@ func TestTheNewestChainMustKeepItsBeginning(t *testing.T) {
 	})
 }
 
+// asBucket makes a directory pass for a bucket.
+type asBucket struct{ store.Store }
+
+func (asBucket) IsBucket() bool { return true }
+
+func refuseToDelete(_ context.Context, op, _ string, do func() error) error {
+	if op == "delete" {
+		return fs.ErrPermission
+	}
+	return do()
+}
+
 func TestARetentionBesideALifecycleRuleNamesTheSetting(t *testing.T) {
 	const advice = "if a lifecycle rule expires the bucket's objects, set the backup's retention to 0s"
 	inWorld(t, oneVoter, func(w *world) {
+		w.store = asBucket{w.store}
 		w.storeChains(2)
 		w.deleteIn(w.chains()[0], "base/", "log/000000-")
 		b := w.startBackup()
@@ -192,18 +206,37 @@ func TestARetentionBesideALifecycleRuleNamesTheSetting(t *testing.T) {
 		must(w, b.sigterm())
 
 		b = w.startBackup(func(o *Options) { o.Retention = time.Second })
-		b.store.intercept(func(_ context.Context, op, _ string, do func() error) error {
-			if op == "delete" {
-				return fs.ErrPermission
-			}
-			return do()
-		})
-		b.await(10*time.Second, status.BackupCannotDelete, advice)
+		b.store.intercept(refuseToDelete)
+		b.await(10*time.Second, status.BackupCannotDelete, "if the bucket is meant to refuse deletions, set the backup's retention to 0s")
 
 		catalog := w.catalog()
 		err := catalog.Verify(w.Context(), catalog.chains[0], nil, vfs.NewMem(), "/check", nil)
 		if wantError(w, err, "(the manifest) is missing", advice); !isDamage(err) {
 			w.Errorf("backup verify does not count this as a failed chain: %v", err)
+		}
+	})
+}
+
+func TestADirectoryGetsNoAdviceForBuckets(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		w.storeChains(2)
+		w.deleteIn(w.chains()[0], "base/", "log/000000-")
+		b := w.startBackup()
+		checked := b.await(10*time.Second, status.BackupCheckFailed, "the older chain")
+		must(w, b.sigterm())
+
+		b = w.startBackup(func(o *Options) { o.Retention = time.Second })
+		b.store.intercept(refuseToDelete)
+		deleted := b.await(10*time.Second, status.BackupCannotDelete, "permission denied")
+
+		catalog := w.catalog()
+		err := catalog.Verify(w.Context(), catalog.chains[0], nil, vfs.NewMem(), "/check", nil)
+		wantError(w, err, "is missing")
+
+		for _, message := range []string{checked.Message, deleted.Message, err.Error()} {
+			if strings.Contains(message, "retention") {
+				w.Errorf("got %q, want no advice to change the retention", message)
+			}
 		}
 	})
 }

@@ -157,3 +157,5 @@ func (d *directory) Delete(_ context.Context, name string) error {
 }
 
 func (*directory) ClockSkew() time.Duration { return 0 }
+
+func (*directory) IsBucket() bool { return false }

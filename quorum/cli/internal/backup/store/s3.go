@@ -262,3 +262,5 @@ func (s *s3) Delete(ctx context.Context, name string) error {
 }
 
 func (s *s3) ClockSkew() time.Duration { return time.Duration(s.transport.skew.Load()) }
+
+func (*s3) IsBucket() bool { return true }

@@ -32,6 +32,8 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 	// ClockSkew returns how far the local clock was ahead of the store's at the last response, or 0 if that is unknown.
 	ClockSkew() time.Duration
+	// IsBucket reports whether the store is a bucket, which may have a lock or a lifecycle rule.
+	IsBucket() bool
 }
 
 // Unlistable is the size that List reports for a folder or file that it cannot examine. The folder may hide objects.
