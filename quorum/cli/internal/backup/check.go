@@ -196,7 +196,7 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 // Verify restores a whole chain into dir, which it then removes. It reads every object of the chain.
 func (c *Catalog) Verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.FS, dir string, progress func(done, total int64)) error {
 	_, err := c.verify(ctx, chain, keys, fsys, dir, progress)
-	if c.store.IsBucket() && c.history(chain.history).mayBeExpiring(chain) {
+	if c.store.IsBucket() && c.mayBeExpiring(chain) {
 		return fmt.Errorf("%w; %s, and verify only the latest point", err, lifecycleAdvice)
 	}
 	return err
@@ -235,7 +235,7 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 			continue
 		}
 
-		expiring := own.mayBeExpiring(c)
+		expiring := c != own.newest() && catalog.mayBeExpiring(c)
 		if expiring && p.Retention == 0 { // the user leaves the expiry to the bucket, or to another program
 			continue
 		}

@@ -1,6 +1,9 @@
 package backup
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // A bucket's lifecycle rule expires each object by its own age. It therefore takes the beginning of
 // the oldest chain first, and leaves the rest of that chain for as long as the chain was written.
@@ -19,15 +22,14 @@ func (c *Chain) lostBeginning() bool {
 }
 
 // mayBeExpiring reports whether a lifecycle rule would explain a chain's damage: the chain and all
-// older ones have lost their beginning. The newest chain never counts, because it has no successor.
-func (h *History) mayBeExpiring(c *Chain) bool {
-	for _, older := range h.Chains[:len(h.Chains)-1] {
-		if !older.lostBeginning() {
-			return false
-		}
-		if older == c {
-			return true
-		}
-	}
-	return false
+// older ones of its history have lost their beginning. The location's newest chain never counts,
+// because it has no successor.
+func (c *Catalog) mayBeExpiring(chain *Chain) bool {
+	chains := c.history(chain.history).Chains
+	upToChain := chains[:slices.Index(chains, chain)+1]
+	oneHasBeginning := slices.ContainsFunc(upToChain, func(older *Chain) bool { return !older.lostBeginning() })
+	hasSuccessor := slices.ContainsFunc(c.Histories, func(h *History) bool { return h.newest().From.After(chain.From) })
+	return hasSuccessor && !oneHasBeginning
 }
+
+func (h *History) newest() *Chain { return h.Chains[len(h.Chains)-1] }

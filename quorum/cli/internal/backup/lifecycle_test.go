@@ -177,7 +177,7 @@ func TestTheNewestChainMustKeepItsBeginning(t *testing.T) {
 		w.deleteIn(w.chains()[0], "base/")
 		b.await(time.Minute, status.BackupCheckFailed, "base/000000 is missing")
 
-		if h := w.catalog().Histories[0]; h.mayBeExpiring(h.Chains[0]) {
+		if catalog := w.catalog(); catalog.mayBeExpiring(catalog.chains[0]) {
 			w.Error("the only chain counts as expiring")
 		}
 	})
@@ -236,6 +236,26 @@ func TestADirectoryGetsNoAdviceForBuckets(t *testing.T) {
 		for _, message := range []string{checked.Message, deleted.Message, err.Error()} {
 			if strings.Contains(message, "retention") {
 				w.Errorf("got %q, want no advice to change the retention", message)
+			}
+		}
+	})
+}
+
+func TestVerifyNamesALifecycleRuleForTheLastChainOfAnEarlierHistory(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		w.store = asBucket{w.store}
+		w.storeChains(1)
+		result, disk := w.restoreAll()
+		w.startRestored("restored", result, disk).storeChains(1)
+		for _, c := range w.catalog().chains {
+			w.deleteIn(c, "base/")
+		}
+
+		catalog := w.catalog()
+		for i, wantAdvice := range []bool{true, false} {
+			err := catalog.Verify(w.Context(), catalog.Histories[i].Chains[0], nil, vfs.NewMem(), "/check", nil)
+			if wantError(w, err, "is missing"); strings.Contains(err.Error(), "lifecycle") != wantAdvice {
+				w.Errorf("history %d: got %v, want advice: %t", i, err, wantAdvice)
 			}
 		}
 	})
