@@ -260,3 +260,39 @@ func TestVerifyNamesALifecycleRuleForTheLastChainOfAnEarlierHistory(t *testing.T
 		}
 	})
 }
+
+// An earlier history may have had records in the objects that are gone, so a restore must not skip it.
+func TestAnEmptyHistoryIsAmbiguousWhileItExpires(t *testing.T) {
+	for name, expired := range map[string][]string{"the base": {"base/"}, "the manifest too": {"base/", "log/000000-"}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, oneVoter, func(w *world) {
+				empty := w.unrelated("empty").startBackup().current()
+				time.Sleep(2 * time.Minute)
+				must(w, empty.sigterm())
+				earlier := w.catalog().chains[0]
+
+				w.put("key", "value")
+				b := w.startBackup(keepEverything).current()
+				own := b.status().History
+				must(w, b.sigterm())
+				w.restoreAll(unattended)
+
+				w.deleteIn(earlier, expired...)
+				b = w.startBackup(keepEverything)
+				s := b.await(10*time.Second, status.BackupAmbiguous, earlier.history)
+				if !strings.Contains(s.Message, "quorum backup delete") {
+					w.Errorf("got %q, want the command that deletes a history", s.Message)
+				}
+				must(w, b.sigterm())
+				_, _, err := w.tryRestore(Request{}, unattended)
+				wantError(w, err, "name one", own)
+				_, _, err = w.tryRestore(Request{History: own}, unattended)
+				must(w, err)
+
+				must(w, w.deleteHistory(earlier.history))
+				must(w, w.startBackup(keepEverything).current().sigterm())
+				w.restoreAll(unattended)
+			})
+		})
+	}
+}

@@ -143,7 +143,8 @@ func refuseUnrelatedHistories(s *selection) error {
 		for _, earlier := range s.kept[:i] {
 			switch {
 			case !h.relatedTo(earlier):
-				return ambiguous("the location holds unrelated histories, so name one: %s", describe(earlier, h))
+				return ambiguous("the location holds unrelated histories, so name one: %s; if one is not needed, "+
+					"remove it with quorum backup delete URL --history NAME", describe(earlier, h))
 			case h.Span().From.Before(earlier.Span().To):
 				return ambiguous("two histories were written at the same time, so name one: %s", describe(earlier, h))
 			}
