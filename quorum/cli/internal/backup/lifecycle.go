@@ -5,8 +5,10 @@ import (
 	"slices"
 )
 
-// A bucket's lifecycle rule expires each object by its own age. It therefore takes the beginning of
-// the oldest chain first, and leaves the rest of that chain for as long as the chain was written.
+// A bucket's lifecycle rule expires each object by its own age. So the beginning of the oldest chain
+// expires first, and the rest of that chain stays for as long as the chain was written. S3 promises
+// no order among the objects that expire on one day, so a check may find other damage until the
+// rule has deleted them all.
 
 // Only buckets get this advice, because a backup that deletes nothing would fill a volume.
 const (
