@@ -10,9 +10,10 @@
 //  1. Persist must be durable before any other work of the same Ready is done, so that a vote is never forgotten. If the
 //     write was slow, Persisted must be the next event.
 //  2. Truncate comes before Appends, and Appends before Flush. Install, Truncate and Lacks must be
-//     durable before the driver does the next field. EpochStart need not be, because the driver can
-//     read the epochs from the log after a restart. Flush and Verify run in the background, and the
-//     driver reports their results with Flushed and SnapshotVerified.
+//     durable before the driver does the next field. On a full disk the driver may skip Lacks, which
+//     the Node then remembers only until the process exits. EpochStart need not be durable, because
+//     the driver can read the epochs from the log after a restart. Flush and Verify run in the
+//     background, and the driver reports their results with Flushed and SnapshotVerified.
 //  3. Answers and Sends leave only after Persist and the writes of rule 2. They need not wait for
 //     the fsync of Appends: the core holds back whatever depends on it.
 //  4. After a Fatal the process exits without doing the other work of that Ready.

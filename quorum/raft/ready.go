@@ -16,8 +16,8 @@ type Ready struct {
 	EpochStart *OffsetAndEpoch // record in the log's epoch index that a new leader's epoch begins here; need not be durable
 	Appends    []Append        // in order
 	// Lacks is a committed position that the log has not reached, or zero once the log has. The driver stores
-	// it durably before Answers and Sends leave, and passes it back in LogState.Lacks after a restart. If the
-	// disk is full it may go on without that, because the Node remembers the position while it runs.
+	// it durably before it does the next field, and passes it back in LogState.Lacks after a restart. On a
+	// full disk the driver may skip it, and the Node then remembers the position only until the process exits.
 	Lacks   *OffsetAndEpoch
 	Flush   bool // fsync the log in the background, then report Flushed; at most one flush is outstanding
 	Answers []Answer
