@@ -195,7 +195,7 @@ func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 		_, err := c.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), o)
 		return err
 	})
-	if refused := minio.ToErrorResponse(err).StatusCode != 0; !refused {
+	if hasErrorStatus := minio.ToErrorResponse(err).StatusCode != 0; !hasErrorStatus {
 		return s.explain(err)
 	}
 
