@@ -143,7 +143,7 @@ func (l *Log) Ping(ctx context.Context) error {
 	case wasClosed(err):
 		err = fmt.Errorf("%w; %s", err, busyAdvice)
 	}
-	return s.withRefusal(err)
+	return s.withBootstrapError(err)
 }
 
 // SilenceError is the cause of a context that WithSilence has canceled.

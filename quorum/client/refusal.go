@@ -26,8 +26,8 @@ import (
 // A refusal can follow an attempt whose response was lost. So a write may still be committed if its
 // error also matches ErrUnknownOutcome, or the error of its context.
 func IsRefusal(err error) bool {
-	if e, ok := errors.AsType[*refusedError](err); ok {
-		err = e.refusal
+	if e, ok := errors.AsType[*bootstrapError](err); ok {
+		err = e.cause
 	}
 
 	// Another server may have the IP address of a stopped member, so a certificate for another host
@@ -118,25 +118,25 @@ func (c *Client) explainAlert(err error) error {
 	return err
 }
 
-// refusedError is a failure that looks like an outage, although one bootstrap server has responded:
+// bootstrapError is a failure that looks like an outage, although one bootstrap server has responded:
 // it has refused the client's settings, or presented an expired certificate. It is not permanent,
 // because that address may lead to the wrong server.
-type refusedError struct{ failure, refusal error }
+type bootstrapError struct{ failure, cause error }
 
-func (e *refusedError) Error() string {
-	failure, refusal := e.failure.Error(), e.refusal.Error()
-	if strings.Contains(failure, refusal) {
+func (e *bootstrapError) Error() string {
+	failure, cause := e.failure.Error(), e.cause.Error()
+	if strings.Contains(failure, cause) {
 		return failure
 	}
-	return failure + "; a bootstrap server responded: " + refusal
+	return failure + "; a bootstrap server responded: " + cause
 }
 
-// Unwrap returns the refusal first, so that errors.As prefers it.
-func (e *refusedError) Unwrap() []error { return []error{e.refusal, e.failure} }
+// Unwrap returns the cause first, so that errors.As prefers it.
+func (e *bootstrapError) Unwrap() []error { return []error{e.cause, e.failure} }
 
-// withRefusal adds a refusal that the lookups have seen to a failure, or else an expired certificate.
-// Otherwise one address that is down or silent would hide a wrong password, CA or topic.
-func (s *session) withRefusal(failure error) error {
+// withBootstrapError adds to a failure a refusal that the lookups have seen, or else an expired
+// certificate. Otherwise one address that is down or silent would hide a wrong password, CA or topic.
+func (s *session) withBootstrapError(failure error) error {
 	if permanent(failure) && !serverHasExpired(failure) {
 		return failure
 	}
@@ -146,7 +146,7 @@ func (s *session) withRefusal(failure error) error {
 	for _, explains := range []func(error) bool{IsRefusal, serverHasExpired} {
 		for _, address := range s.bootstrap {
 			if err := s.member(address).budget.err; explains(err) {
-				return &refusedError{failure: failure, refusal: err}
+				return &bootstrapError{failure: failure, cause: err}
 			}
 		}
 	}

@@ -155,7 +155,7 @@ func (q *requester) interrupted(ctx context.Context, last error) error {
 	err = q.withReason(err, cmp.Or(q.lastError(), last))
 	// Once a member has served the session, a refusal's code could be taken for the outcome of a write.
 	if !q.session.currentTrouble().served {
-		return q.session.withRefusal(err)
+		return q.session.withBootstrapError(err)
 	}
 	return err
 }

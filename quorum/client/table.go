@@ -145,14 +145,14 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 		if wasClosed(err) {
 			err = fmt.Errorf("%w; %s", err, busyAdvice)
 		}
-		return nil, fmt.Errorf("load the table: %w", t.requester.session.withRefusal(err))
+		return nil, fmt.Errorf("load the table: %w", t.requester.session.withBootstrapError(err))
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	t.stop = stop
 	go t.follow(background)
 	if err := t.waitFor(ctx, func(s *tableState) bool { return s.entries != nil }); err != nil {
 		t.Close()
-		return nil, fmt.Errorf("load the table: %w", t.requester.session.withRefusal(err))
+		return nil, fmt.Errorf("load the table: %w", t.requester.session.withBootstrapError(err))
 	}
 	return t, nil
 }
