@@ -50,12 +50,19 @@ var errNotCoordinator = errors.New("OffsetFetch at a member that is not the coor
 // wouldNotRetry reports whether the member must close the connection instead of sending a group
 // response. After NOT_COORDINATOR, librdkafka does not repeat an OffsetFetch, and keeps the
 // partition without reading it (confluentinc/librdkafka#5586). It does retry after a closed
-// connection. Programs rename that library, so any software name counts. kafkajs, which sends
-// none, would reconnect in a tight loop.
+// connection.
 func (r *request) wouldNotRetry(response group.Response) bool {
 	fetched, isOffsetFetch := response.(group.Fetched)
-	return isOffsetFetch && fetched.Error == group.NotCoordinator && r.named
+	return isOffsetFetch && fetched.Error == group.NotCoordinator && r.mayBeLibrdkafka()
 }
+
+// mayBeLibrdkafka rules out the libraries that need NOT_COORDINATOR. After a closed connection,
+// franz-go would keep asking the former leader, and kafkajs would reconnect in a tight loop.
+//
+// Programs rename both librdkafka and franz-go, so a name does not tell them apart. But franz-go
+// begins each connection with the correlation ID 0, which librdkafka reserves for unsent requests.
+// kafkajs sends no name.
+func (r *request) mayBeLibrdkafka() bool { return r.named && !r.countsFromZero }
 
 // leaderlessPause limits a connection to ten retries a second during an outage.
 const leaderlessPause = 100 * time.Millisecond

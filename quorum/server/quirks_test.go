@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -83,14 +85,38 @@ func TestOwnClientIsRecognized(t *testing.T) {
 	}
 }
 
-func TestOffsetFetchOfANamedClientClosesTheConnectionAtAFormerLeader(t *testing.T) {
+// introduce connects as a renamed library would, with one ApiVersions request for each of the
+// correlation IDs. All but the last have a version that the member does not know.
+func introduce(m *testMember, correlationIDs ...int32) *kafkaConn {
+	t, conn := m.cluster.t, m.cluster.mustConnect(m.Listeners[config.Client])
+	t.Helper()
+	k := &kafkaConn{t: t, conn: conn, in: bufio.NewReader(conn)}
+
+	var frame []byte
+	for i, id := range correlationIDs {
+		request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "karafka", ClientSoftwareVersion: "2.5"}
+		if i < len(correlationIDs)-1 {
+			request.Version = 100
+		}
+		_, _ = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, id)) // the read fails too
+		frame, _ = transport.ReadFrame(k.in)
+	}
+
+	var err error
+	if k.versions, err = wire.DecodeApiVersions(3, frame); err != nil {
+		t.Fatal(err)
+	}
+	return k
+}
+
+func TestOffsetFetchOfLibrdkafkaClosesTheConnectionAtAFormerLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		former := c.leader()
 		leader := c.others(former)[0]
 		c.lead(leader)
 
-		named := func(m *testMember) *kafkaConn { return requester{}.open(c, m.Listeners[config.Client]) }
+		named := func(m *testMember) *kafkaConn { return introduce(m, 1) }
 		request := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}}
 		var response kmsg.OffsetFetchResponse
 		if !named(leader).send(request, &response) || response.Groups[0].ErrorCode != 0 {
@@ -103,7 +129,7 @@ func TestOffsetFetchOfANamedClientClosesTheConnectionAtAFormerLeader(t *testing.
 			t.Errorf("a Heartbeat gets %+v, want NOT_COORDINATOR", beat)
 		}
 		if k.send(request, &response) {
-			t.Errorf("a client with a name gets %+v, want a closed connection", response)
+			t.Errorf("a renamed librdkafka gets %+v, want a closed connection", response)
 		}
 
 		conn := c.mustConnect(former.Listeners[config.Client])
@@ -112,15 +138,43 @@ func TestOffsetFetchOfANamedClientClosesTheConnectionAtAFormerLeader(t *testing.
 			t.Errorf("a client without a name gets %+v, want NOT_COORDINATOR", response)
 		}
 
+		if !introduce(former, 0, 1).send(request, &response) || response.Groups[0].ErrorCode != kerr.NotCoordinator.Code {
+			t.Errorf("a client that counts from 0 and repeats ApiVersions gets %+v, want NOT_COORDINATOR", response)
+		}
+
 		// This leader still has a coordinator when the request arrives, but cannot confirm that it leads.
 		k = named(leader)
 		for _, m := range c.others(leader) {
 			c.killMember(m)
 		}
 		if k.send(request, &response) {
-			t.Errorf("without a majority, a client with a name gets %+v, want a closed connection", response)
+			t.Errorf("without a majority, a renamed librdkafka gets %+v, want a closed connection", response)
 		}
 	})
+}
+
+// franz-go keeps its coordinator after a closed connection, so a monitor of offsets needs the error code.
+func TestFranzGoFetchesOffsetsAfterAHandoff(t *testing.T) {
+	for _, software := range []string{franzGo, "renamed"} {
+		t.Run(software, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, 0)
+				monitor := c.client(kgo.SoftwareNameAndVersion(software, "v1.22.4"))
+				fetchOffsets := func(when string) {
+					t.Helper()
+					response, err := (&kmsg.OffsetFetchRequest{Group: "g"}).RequestWith(t.Context(), monitor)
+					if err != nil || response.ErrorCode != 0 {
+						t.Fatalf("%s the handoff: got %+v and %v, want no error", when, response, err)
+					}
+				}
+
+				former := c.leader()
+				fetchOffsets("before")
+				c.lead(c.others(former)[0])
+				fetchOffsets("after")
+			})
+		})
+	}
 }
 
 // isPaused sends a request that does not wait for records, and reports whether its response was delayed.
