@@ -20,7 +20,8 @@ import (
 const maxRepeats = 50
 
 // Each library starts a group, and one of its requests reaches the former leader just after a
-// handoff. With 0.13.0, librdkafka never reads if that request is the OffsetFetch.
+// handoff. With 0.13.0, librdkafka never reads if that request is the OffsetFetch, and aiokafka
+// waits five minutes if it is the ListOffsets.
 func TestGroupsStartThroughAHandoff(t *testing.T) {
 	libraries := slices.DeleteFunc(currentLibraries(t), func(l library) bool { return l.run == nil }) // quorum/client has no groups
 	libraries = append(libraries, library{name: "Java, classic protocol", run: append(kafka(t, "Client"), "classic")})
@@ -30,11 +31,11 @@ func TestGroupsStartThroughAHandoff(t *testing.T) {
 	g := &gate{}
 	a := startAudit(startAuditedQuorum(t, audited, deployment{gate: g}), libraries)
 	// Fetch is first, because it names no group, and consumers of an earlier step might still send it.
-	for _, key := range []int16{wire.Fetch, wire.JoinGroup, wire.SyncGroup, wire.OffsetFetch} {
+	for _, key := range []int16{wire.Fetch, wire.ListOffsets, wire.JoinGroup, wire.SyncGroup, wire.OffsetFetch} {
 		request := wire.KeyName(key)
 		prefix := "before-" + request
 		release := g.hold(t, func(h wire.Header, body []byte) bool {
-			if key == wire.Fetch {
+			if key == wire.Fetch || key == wire.ListOffsets {
 				return h.Key == key && h.ClientID != wire.OwnClientID
 			}
 			// In the consumer protocol, the heartbeat replaces JoinGroup and SyncGroup.
@@ -43,7 +44,11 @@ func TestGroupsStartThroughAHandoff(t *testing.T) {
 		})
 
 		for i, app := range a.applications {
-			a.newGroup(app, fmt.Sprint(prefix, "-", i))
+			if key == wire.ListOffsets {
+				a.newStream(app, grouped, "") // only a group without a committed offset needs that request
+			} else {
+				a.newGroup(app, fmt.Sprint(prefix, "-", i))
+			}
 		}
 		until(t, 2*auditPatience, auditPoll, func() string { // all runtimes load at once
 			if senders := g.requests(); len(senders) < len(libraries) {

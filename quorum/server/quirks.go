@@ -64,6 +64,16 @@ func (r *request) wouldNotRetry(response group.Response) bool {
 // kafkajs sends no name.
 func (r *request) mayBeLibrdkafka() bool { return r.named && !r.countsFromZero }
 
+var errNotLeader = errors.New("ListOffsets at a member that is not the leader")
+
+// wouldNotLookForLeader reports whether the member must close the connection instead of responding
+// to a ListOffsets with this error. A starting aiokafka consumer repeats the request at the same
+// member until its metadata expires, but refreshes that after a closed connection. Only the default
+// client ID tells it from kafkajs, because neither sends a software name on this connection.
+func (r *request) wouldNotLookForLeader(code raft.ErrorCode) bool {
+	return code == raft.NotLeaderOrFollower && strings.HasPrefix(r.ClientID, "aiokafka")
+}
+
 // leaderlessPause limits a connection to ten retries a second during an outage.
 const leaderlessPause = 100 * time.Millisecond
 

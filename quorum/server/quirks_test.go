@@ -177,6 +177,36 @@ func TestFranzGoFetchesOffsetsAfterAHandoff(t *testing.T) {
 	}
 }
 
+func TestListOffsetsOfAiokafkaClosesTheConnectionAtAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		follower := c.others(leader)[0]
+		request := &kmsg.ListOffsetsRequest{Version: 3, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
+			Topic:      "__cluster_metadata",
+			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -2}},
+		}}}
+		responds := func(m *testMember, clientID string) bool {
+			w := newWire(t, m)
+			defer w.conn.Close()
+
+			w.send(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, 1))
+			_, err := transport.ReadFrame(bufio.NewReader(w.conn))
+			return err == nil
+		}
+
+		if responds(follower, "aiokafka-0.14.0") {
+			t.Error("a follower responds to aiokafka, want a closed connection")
+		}
+		if !responds(leader, "aiokafka-0.14.0") {
+			t.Error("the leader closes the connection of aiokafka, want a response")
+		}
+		if !responds(follower, "kafkajs") {
+			t.Error("a follower closes the connection of another client, want a response")
+		}
+	})
+}
+
 // isPaused sends a request that does not wait for records, and reports whether its response was delayed.
 func isPaused(m *testMember, clientID string, request kmsg.Request) bool {
 	w := newWire(m.cluster.t, m)
