@@ -89,6 +89,12 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 			pods(func(p *Pod) { p.Node, p.Created = "", now.Add(-d) }, id)(o)
 		}
 	}
+	keepsCrashing := func(code string, id int32) change {
+		return func(o *Observation) {
+			crashed(code, id)(o)
+			pods(func(p *Pod) { p.Restarts = 3 }, id)(o)
+		}
+	}
 	const wanted, old = newRevision, oldRevision
 	for name, c := range map[string]struct {
 		o    Observation
@@ -141,22 +147,26 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 2), noNodeFor(problemGrace, 2), placedAlike, noPod(1), noView),
 			want: []string{wanted},
 		},
-		"one crash with the stable revision does not keep it from several voters": {
-			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), crashed("", 3),
+		"one crash loop with the stable revision does not keep it from several voters": {
+			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), keepsCrashing("", 3),
 				noPod(0, 1, 2), noView),
 			want: []string{old, old, old},
 		},
 		"nor from one, while others are starting with it": {
-			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), crashed("", 3),
+			o: build(5, 0, twoBadCommits, stable(old), withRevision(wanted, 4), waiting("ImagePullBackOff", 4), keepsCrashing("", 3),
 				waiting("", 0, 1), pods(func(p *Pod) { p.Created = now }, 0, 1), noPod(2), noView),
 			want: []string{old},
 		},
-		"the only other voter with the stable revision crashes": {
-			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), crashed("", 1), noPod(2), noView),
+		"the only other voter with the stable revision keeps crashing": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), keepsCrashing("", 1), noPod(2), noView),
 			want: []string{wanted},
 		},
+		"it has only just crashed": {
+			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), crashed("", 1), noPod(2), noView),
+			want: []string{old},
+		},
 		"it crashes because of its disk": {
-			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), crashed("NOT_WRITABLE", 1),
+			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0), keepsCrashing("NOT_WRITABLE", 1),
 				noPod(2), noView),
 			want: []string{old},
 		},

@@ -54,6 +54,12 @@ func TestHistoryInWhichALeaderlessVoterHasNoPVC(t *testing.T) {
 	}
 }
 
+func TestHistoryInWhichAVoterCrashesWhileAnotherIsLost(t *testing.T) {
+	if _, failure := play(5141, environmentOf(5141), Next); failure != "" {
+		t.Error(failure)
+	}
+}
+
 func TestHistoryInWhichAScaleUpWaitsForALostDisk(t *testing.T) {
 	if _, failure := play(56539, environmentOf(56539), Next); failure != "" {
 		t.Error(failure)
