@@ -20,7 +20,7 @@
 // These actions do not depend on the rules, and never stop a running voter.
 // While a PVC is in doubt (doubt.go), they change no PVC, and create no Pod on that one. While the
 // cluster's identity is in doubt (conflict.go), they stop. A missing Pod that cannot get the revision
-// in the spec gets a working one, and a quota that has caused that holds the update (fallback.go).
+// in the spec gets a working one (revisions.go), and a quota that has caused that holds the update.
 //
 // # Rules
 //
@@ -79,7 +79,7 @@
 //
 // # Quota
 //
-// When a ResourceQuota is exhausted, voters get the free quota first:
+// When a ResourceQuota is exhausted, voters get the free quota first (quota.go):
 //
 //   - While the quota rejects a voter's Pod, no Pod is created for an observer or a joining voter.
 //   - While a voter waits for a Pod or PVC, other rejected Pods are not retried. For a voter on an
@@ -89,7 +89,7 @@
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, waits.go, overdue.go,
-// members.go, ages.go, stage.go, bootstrap.go, discard.go,
+// members.go, revisions.go, quota.go, ages.go, stage.go, bootstrap.go, discard.go,
 // rollout.go, waves.go, gates.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recovery.go, forecast.go.
 //

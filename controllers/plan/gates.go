@@ -200,11 +200,6 @@ func gateCanary(o Observation) Finding {
 	return waits
 }
 
-// revisionProven reports whether a voter already runs the wanted revision.
-func revisionProven(o Observation) bool {
-	return slices.ContainsFunc(voterSet(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
-}
-
 // canaries returns the observers that test the wanted revision before any voter gets it: those that
 // run it or are about to. Observers that cannot be scheduled or whose node is lost are left out,
 // because they say nothing about the revision.

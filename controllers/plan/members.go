@@ -203,82 +203,8 @@ func (o Observation) onOldRevision(p *Pod) bool {
 	return p.Revision != o.Revision.Name && !alike
 }
 
-// revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
-// or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions. A member
-// that would lose its node or its address with it gets revisionToKeep.
-//
-// If the wanted revision has not run successfully yet, the member gets an older revision that a voter
-// still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to a spec
-// that has already broken the first. A voter gets an older one even if no voter runs. When several Pods
-// are missing, only the first tries an unproven revision; tried is true for the others.
-func revisionForNewPod(o Observation, m member, tried bool) string {
-	if last := revisionToKeep(o, m); last != "" {
-		return last
-	}
-	wanted, fallback := o.Revision.Name, cmp.Or(servingRevisions(o)...)
-	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the fallback has
-	// the same requirements, another observer that is unschedulable is no reason to use it.
-	if m.observer && slices.Contains(o.Revision.SameQuota, fallback) {
-		o.Revision.PlacedAlike = true
-	}
-	hasRun := serves(o, wanted) || (m.observer && runs(o)) // observers may have another template than voters
-	switch {
-	case revisionUnavailable(o) && len(workingRevisions(o, m)) > 0:
-		return workingRevisions(o, m)[0]
-	case !revisionStored(o):
-		return ""
-	case !revisionFailsElsewhere(o, m) && (!tried || hasRun):
-		return wanted
-	case m.observer: // on a revision that no voter runs, the rollout would restart it again and again
-		return cmp.Or(fallback, wanted)
-	}
-	return revisionForSecondVoter(o, m)
-}
-
-// revisionToKeep returns the revision for a member whose node the wanted revision excludes, or whose
-// address must not change yet. It returns "" for other members.
-func revisionToKeep(o Observation, m member) string {
-	return cmp.Or(revisionToStay(o, m), revisionBeforeAddressChange(o, m))
-}
-
 // noNodeID stands for no member.
 const noNodeID int32 = -1
-
-// revisionFailsElsewhere reports whether a member other than next has the wanted revision and is not running. That
-// suggests that member next would fail with this revision too.
-func revisionFailsElsewhere(o Observation, next member) bool {
-	return slices.ContainsFunc(members(o), func(m member) bool { return o.predictsFailure(m, next) })
-}
-
-// predictsFailure reports whether m fails with the wanted revision in a way that next may share.
-func (o Observation) predictsFailure(m, next member) bool {
-	if m.id == next.id || m.pod == nil || m.pod.Running {
-		return false
-	}
-	// A later change of the observers' settings does not correct what has broken a voter.
-	alike := !m.observer && !next.observer && !o.onOldRevision(m.pod)
-	if m.pod.Revision != o.Revision.Name && !alike {
-		return false
-	}
-
-	switch withoutVote := o.entry(m.id) == nil; {
-	case o.unschedulableAnyway(m.pod):
-		// Voters that are lost together wait for nodes together, and m is the one that tries the revision.
-		// A voter that gets no node must not hold back a repair for long.
-		return alike && !wantedHasWorked(o) && o.Now.Sub(m.pod.Created) < problemGrace
-	case m.observer && o.unreachable(m.pod):
-		return false
-	case withoutVote && m.pod.ErrorCode == foreignData: // it has bound another cluster's volume
-		return false
-	case next.observer && o.inWave(m):
-		return false
-	case !m.observer && next.observer && o.starting(m.pod): // or the observer would have to restart once more
-		return !revisionProven(o)
-	case m.observer && !next.observer: // a voter that runs the revision is better evidence
-		return !o.unplacedObserver(m) && !revisionProven(o)
-	}
-	return true
-}
 
 // unplaced reports whether the scheduler finds no node for the Pod.
 func (p *Pod) unplaced() bool {
@@ -290,37 +216,6 @@ func (p *Pod) unplaced() bool {
 func (o Observation) unplacedObserver(m member) bool {
 	lacksRoom := o.overQuota(m) || (m.pod != nil && m.pod.unplaced())
 	return m.observer && lacksRoom && o.Revision.VotersPlacedAlike
-}
-
-// overQuota reports whether m is not in the voter set and has no Pod because a ResourceQuota rejected
-// it, or its Service.
-func (o Observation) overQuota(m member) bool {
-	rejected := (m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id)) || o.refusedService(m)
-	return rejected && !slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
-}
-
-// voterFreesQuota reports whether a voter is about to get a new Pod. A ResourceQuota stops counting
-// the old Pod when its containers exit, before the new Pod can be created. Other members must not take
-// that quota.
-func voterFreesQuota(o Observation) bool {
-	if c := o.recovering(); voterTerminating(o) || c != nil && c.changing() {
-		return true
-	}
-	return slices.ContainsFunc(voterSet(o), func(m member) bool {
-		diskGoes := m.claim == nil || m.claim.Deleting
-		if m.pod == nil {
-			return diskGoes && gateLeader(o).Reason == "" // without a leader, the voter gets no new disk
-		}
-		return m.pod.ended() && !m.pod.Terminating && !m.pod.Rejected && !diskGoes
-	})
-}
-
-// observerFreesQuota reports whether an observer with a node ID below id is about to get a new Pod,
-// and so needs the quota that its old Pod frees.
-func observerFreesQuota(o Observation, id int32) bool {
-	return slices.ContainsFunc(observerMembers(o), func(m member) bool {
-		return m.id < id && m.pod != nil && (m.pod.Terminating || m.pod.ended() && !m.pod.Rejected) && !o.onLostNode(m.pod)
-	})
 }
 
 // placedAlike reports whether the wanted revision leaves the scheduling requirements of this member's
@@ -358,21 +253,6 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 	observer := p.NodeID >= v1alpha1.FirstObserverID
 	volumeNodeUnavailable := c != nil && (c.PinnedTo.Gone || (observer && (c.PinnedTo.NotReady || c.PinnedTo.closed())))
 	return o.onOldRevision(p) || o.placedAlike(p.NodeID) || volumeNodeUnavailable
-}
-
-// runs reports whether any member runs the wanted revision.
-func runs(o Observation) bool {
-	return slices.ContainsFunc(members(o), func(m member) bool {
-		return m.pod.keepsRunning() && m.pod.Revision == o.Revision.Name
-	})
-}
-
-// serves reports whether any voter runs the given revision. It ignores readiness, because no member is
-// ready during an election.
-func serves(o Observation, revision string) bool {
-	return slices.ContainsFunc(voterSet(o), func(m member) bool {
-		return m.pod.keepsRunning() && m.pod.Revision == revision
-	})
 }
 
 // revisionStored reports whether the wanted revision is stored, so that a deleted Pod can be recreated.

@@ -121,13 +121,6 @@ func Optional(o Observation, a Action, r Result) bool {
 	}
 }
 
-// freesQuota reports whether action a deletes the Pod of a former member. An earlier failure does not
-// block that deletion, because the failed action may be waiting for the quota that the Pod uses.
-func freesQuota(o Observation, a Action) bool {
-	d, ok := a.(DeletePod)
-	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
-}
-
 // addsMember reports whether action a gives a PVC to a member that is not in the voter set.
 func addsMember(o Observation, a Action) bool {
 	switch a := a.(type) {
@@ -143,24 +136,6 @@ func addsMember(o Observation, a Action) bool {
 func createsVoterPod(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
 	return ok && slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == pod.NodeID })
-}
-
-// waitsForQuota reports whether action a retries the Pod of a non-voter that a ResourceQuota has
-// rejected.
-func waitsForQuota(o Observation, a Action) bool {
-	pod, ok := a.(CreateMemberPod)
-	return ok && o.overQuota(member{id: pod.NodeID})
-}
-
-// needSameQuota reports whether both actions create observers that request the same resources.
-func needSameQuota(o Observation, a, b Action) bool {
-	first, ok1 := a.(CreateMemberPod)
-	second, ok2 := b.(CreateMemberPod)
-	if !ok1 || !ok2 || min(first.NodeID, second.NodeID) < v1alpha1.FirstObserverID || createsVoterPod(o, b) {
-		return false
-	}
-	likeWanted := func(name string) bool { return name == o.Revision.Name || slices.Contains(o.Revision.SameQuota, name) }
-	return first.Revision == second.Revision || likeWanted(first.Revision) && likeWanted(second.Revision)
 }
 
 func writesBudget(a Action) bool {
