@@ -152,8 +152,10 @@ type RestoreSpec struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	ToOffset *int64 `json:"toOffset,omitempty"`
-	// IfEmpty says what to do if the location holds no object at all: Fail, or StartEmpty, which lets one
-	// manifest serve both the first deployment and a disaster recovery. Default: Fail.
+	// IfEmpty says what to do if the location holds no object at all: Fail, or StartEmpty, which
+	// creates an empty quorum. Use StartEmpty only for the first deployment, and change it to Fail
+	// once BackedUp is True. Otherwise a wrong location gives you an empty quorum after a disaster.
+	// Default: Fail.
 	// +optional
 	IfEmpty *IfEmptyPolicy `json:"ifEmpty,omitempty"`
 	// ValidUntil is the time after which no restore starts. It keeps a forgotten manifest from restoring
