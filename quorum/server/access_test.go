@@ -399,7 +399,7 @@ func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Calle
 			"voter":                       {wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.UpdateRaftVoter},
 			"voter admin plain":           {wire.AddRaftVoter, wire.RemoveRaftVoter},
 			"admin plain":                 {wire.UpdateFeatures},
-			"voter observer":              {wire.ListOffsets},
+			"voter observer":              {wire.ListOffsets, wire.OffsetFetch, wire.DescribeGroups, wire.ConsumerGroupDescribe},
 		},
 		identity.Client: {
 			all: {

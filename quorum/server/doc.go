@@ -33,7 +33,8 @@
 //
 // host.go, loop.go and request.go are the frame. client.go and controller.go handle the requests of the CLIENT and
 // CONTROLLER listeners. Package fetch serves all reads but a voter's, when package schedule lets it, and reads.go connects
-// both. open.go, process.go and listeners.go start and stop the process. fencing.go and firststart.go connect package fencing to the network. Package access
+// both. open.go, process.go and listeners.go start and stop the process. forward_reads.go gets the leader's
+// response for a client that keeps asking this member. fencing.go and firststart.go connect package fencing to the network. Package access
 // authenticates and authorizes callers.
 //
 // Do not rely on this package: it may change with any release.

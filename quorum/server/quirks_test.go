@@ -109,7 +109,7 @@ func introduce(m *testMember, correlationIDs ...int32) *kafkaConn {
 	return k
 }
 
-func TestOffsetFetchOfLibrdkafkaClosesTheConnectionAtAFormerLeader(t *testing.T) {
+func TestFirstOffsetFetchOfLibrdkafkaIsForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		former := c.leader()
@@ -128,8 +128,8 @@ func TestOffsetFetchOfLibrdkafkaClosesTheConnectionAtAFormerLeader(t *testing.T)
 		if !k.send(&kmsg.HeartbeatRequest{Group: "g"}, &beat) || beat.ErrorCode != kerr.NotCoordinator.Code {
 			t.Errorf("a Heartbeat gets %+v, want NOT_COORDINATOR", beat)
 		}
-		if k.send(request, &response) {
-			t.Errorf("a renamed librdkafka gets %+v, want a closed connection", response)
+		if !k.send(request, &response) || response.Groups[0].ErrorCode != 0 {
+			t.Errorf("a renamed librdkafka gets %+v, want the leader's response", response)
 		}
 
 		conn := c.mustConnect(former.Listeners[config.Client])
@@ -153,7 +153,7 @@ func TestOffsetFetchOfLibrdkafkaClosesTheConnectionAtAFormerLeader(t *testing.T)
 	})
 }
 
-// franz-go keeps its coordinator after a closed connection, so a monitor of offsets needs the error code.
+// Only the error code makes franz-go look for the new coordinator.
 func TestFranzGoFetchesOffsetsAfterAHandoff(t *testing.T) {
 	for _, software := range []string{franzGo, "renamed"} {
 		t.Run(software, func(t *testing.T) {
@@ -175,36 +175,6 @@ func TestFranzGoFetchesOffsetsAfterAHandoff(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestListOffsetsOfAiokafkaClosesTheConnectionAtAFollower(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 0)
-		leader := c.leader()
-		follower := c.others(leader)[0]
-		request := &kmsg.ListOffsetsRequest{Version: 3, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
-			Topic:      "__cluster_metadata",
-			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -2}},
-		}}}
-		responds := func(m *testMember, clientID string) bool {
-			w := newWire(t, m)
-			defer w.conn.Close()
-
-			w.send(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, 1))
-			_, err := transport.ReadFrame(bufio.NewReader(w.conn))
-			return err == nil
-		}
-
-		if responds(follower, "aiokafka-0.14.0") {
-			t.Error("a follower responds to aiokafka, want a closed connection")
-		}
-		if !responds(leader, "aiokafka-0.14.0") {
-			t.Error("the leader closes the connection of aiokafka, want a response")
-		}
-		if !responds(follower, "kafkajs") {
-			t.Error("a follower closes the connection of another client, want a response")
-		}
-	})
 }
 
 // isPaused sends a request that does not wait for records, and reports whether its response was delayed.

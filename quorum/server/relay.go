@@ -29,15 +29,6 @@ type relayState struct {
 // relays reports whether this member offers to relay. It does not if clients may be unable to reach it.
 func (s *server) relays() bool { return s.cfg.ReadReplicas != config.ReadLeader }
 
-// tellEnd serves the request of a member that relays.
-func (s *server) tellEnd(r *request, q *wire.ListOffsetsRequest) error {
-	if q.Timestamp != wire.TimestampLatest || q.Stale || q.Relayed {
-		r.reply(&wire.ListOffsetsResponse{Error: raft.InvalidRequest})
-		return nil
-	}
-	return s.listOffsets(r, q)
-}
-
 // relayEnd responds to a reader with the leader's end of the log.
 func (l *Loop) relayEnd(r *request) {
 	if l.over {

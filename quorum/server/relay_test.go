@@ -53,8 +53,8 @@ func TestOnlyMarkedRequestsForTheEndAreRelayed(t *testing.T) {
 			"a Kafka client":                {follower, config.Client, offsetRequest(wire.TimestampLatest, false), raft.NotLeaderOrFollower},
 			"a marked search":               {follower, config.Client, offsetRequest(1000, true), raft.NotLeaderOrFollower},
 			"a member":                      {leader, config.Controller, offsetRequest(wire.TimestampLatest, false), raft.NoError},
-			"a member's search":             {leader, config.Controller, offsetRequest(1000, false), raft.InvalidRequest},
-			"a member's earliest offset":    {leader, config.Controller, offsetRequest(earliest, false), raft.InvalidRequest},
+			"a member's search":             {leader, config.Controller, offsetRequest(1000, false), raft.NoError},
+			"a member's earliest offset":    {leader, config.Controller, offsetRequest(earliest, false), raft.NoError},
 			"a member that asks a follower": {follower, config.Controller, offsetRequest(wire.TimestampLatest, false), raft.NotLeaderOrFollower},
 			"a second hop":                  {follower, config.Controller, offsetRequest(wire.TimestampLatest, true), raft.InvalidRequest},
 		} {

@@ -58,12 +58,16 @@ func (c *Codec) EncodeEndRequest(leader Versions, epoch raft.Epoch) ([]byte, err
 	if _, offered := leader.Pick(ListOffsets, relayVersion, relayVersion); !offered {
 		return nil, ErrNoRelay
 	}
+	h := Header{Key: ListOffsets, Version: relayVersion, ClientID: c.ClientID}
+	return requestFrame(h, c.listOffsetsRequest(epoch, TimestampLatest)), nil
+}
+
+func (c *Codec) listOffsetsRequest(epoch raft.Epoch, timestamp int64) *kmsg.ListOffsetsRequest {
 	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.CurrentLeaderEpoch, p.Timestamp = int32(epoch), TimestampLatest
+	p.CurrentLeaderEpoch, p.Timestamp = int32(epoch), timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version = relayVersion
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	return requestFrame(Header{Key: ListOffsets, Version: relayVersion, ClientID: c.ClientID}, req), nil
+	return req
 }
 
 // DecodeEndResponse decodes the response to EncodeEndRequest.
@@ -72,6 +76,10 @@ func DecodeEndResponse(frame []byte) (*ListOffsetsResponse, error) {
 	if err := readResponse(Header{Key: ListOffsets, Version: relayVersion}, frame, resp); err != nil {
 		return nil, err
 	}
+	return offsetOf(resp)
+}
+
+func offsetOf(resp *kmsg.ListOffsetsResponse) (*ListOffsetsResponse, error) {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, fmt.Errorf("%w: the response to ListOffsets is not for exactly one partition", ErrMalformed)
 	}
