@@ -90,7 +90,7 @@
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, waits.go, overdue.go,
 // members.go, revisions.go, quota.go, ages.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, waves.go, gates.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
+// rollout.go, waves.go, gates.go, rivals.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recovery.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

@@ -23,12 +23,13 @@ const (
 
 // gates are the safety checks that must all be open, that is, return no refusal, before the operator
 // restarts a contributing voter or moves leadership away from it. An unhealthy or unschedulable
-// observer does not affect commits, so it blocks no voter. The exception is gateCanary. The gates of the
-// leader trial (trial.go) are not listed, because they keep a way back rather than a majority.
+// observer does not affect commits, so it blocks no voter. The exceptions are gateRivals and gateCanary.
+// The gates of the leader trial (trial.go) are not listed, because they keep a way back rather than a majority.
 var gates = []func(Observation, member) Finding{
 	func(o Observation, _ member) Finding { return gateLeader(o) },
 	func(o Observation, _ member) Finding { return gateOneAtATime(o, voterSet(o)) },
 	gatePreviousVoters,
+	gateRivals,
 	func(o Observation, _ member) Finding { return gateCanary(o) },
 	gateClaim,
 	gateQuorum,

@@ -252,7 +252,7 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 	// A voter's node that may come back is no excuse. The revision may exclude it too, and must not reach a second voter.
 	observer := p.NodeID >= v1alpha1.FirstObserverID
 	volumeNodeUnavailable := c != nil && (c.PinnedTo.Gone || (observer && (c.PinnedTo.NotReady || c.PinnedTo.closed())))
-	return o.onOldRevision(p) || o.placedAlike(p.NodeID) || volumeNodeUnavailable
+	return o.onOldRevision(p) || o.placedAlike(p.NodeID) || volumeNodeUnavailable || p.RepelledByOutdated
 }
 
 // revisionStored reports whether the wanted revision is stored, so that a deleted Pod can be recreated.

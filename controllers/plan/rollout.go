@@ -187,6 +187,9 @@ func (o Observation) unschedulableBeforeUpdate(m member) bool {
 	if !m.observer || !m.pod.unplaced() || o.Revision.VotersPlacedAlike || revisionProven(o) {
 		return false
 	}
+	if o.isRival(m) { // the voters wait for this observer, and the wanted revision may give it a node
+		return false
+	}
 	if majorityLost(o).Reason != "" { // no voter will be updated, and a recovery may need the observer's log
 		return false
 	}

@@ -5,6 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
@@ -62,6 +64,43 @@ func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 		}
 	}
 	return equality.Semantic.DeepEqual(asks(a), asks(b))
+}
+
+// RequiredApart reports whether a required anti-affinity of either Pod keeps the two from sharing a
+// node. Both must be in the same namespace.
+func RequiredApart(a, b *corev1.Pod, node *corev1.Node) bool {
+	return avoids(a, b, node) || avoids(b, a, node)
+}
+
+func avoids(pod, other *corev1.Pod, node *corev1.Node) bool {
+	if pod.Spec.Affinity == nil || pod.Spec.Affinity.PodAntiAffinity == nil {
+		return false
+	}
+
+	terms := pod.Spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution
+	return slices.ContainsFunc(terms, func(term corev1.PodAffinityTerm) bool {
+		_, hasTopology := node.Labels[term.TopologyKey]
+		return hasTopology && termSelects(term, pod, other)
+	})
+}
+
+// termSelects reports whether a term of one Pod selects another in its namespace. A namespaceSelector
+// counts as a match, because the operator may not read namespaces.
+func termSelects(term corev1.PodAffinityTerm, owner, other *corev1.Pod) bool {
+	inNamespace := len(term.Namespaces) == 0 || term.NamespaceSelector != nil || slices.Contains(term.Namespaces, other.Namespace)
+	selector, err := metav1.LabelSelectorAsSelector(term.LabelSelector)
+	if err != nil || !inNamespace || !selector.Matches(labels.Set(other.Labels)) {
+		return false
+	}
+
+	// The API server ignores the keys that the owner lacks.
+	for key, value := range owner.Labels {
+		same := other.Labels[key] == value
+		if (!same && slices.Contains(term.MatchLabelKeys, key)) || (same && slices.Contains(term.MismatchLabelKeys, key)) {
+			return false
+		}
+	}
+	return true
 }
 
 // tolerations adds tolerations that keep a voter on an unreachable node. Evicting it would not help,

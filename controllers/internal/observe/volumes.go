@@ -35,6 +35,7 @@ func (r *Reader) observePinnedNodes(ctx context.Context, s *scope) {
 			c.PinnedTo = r.pinnedTo(ctx, c.VolumeName, func(node *corev1.Node, pinned *plan.PinnedNode) {
 				pinned.Excluded = s.excludes(p, node)
 				r.observeTaint(ctx, s, p, node, pinned)
+				r.observeRivals(ctx, s, p, c, node)
 			})
 		case s.awaitsPodWithNewPlacement(c):
 			lost := plan.Pod{NodeID: c.NodeID, Revision: s.Obs.Memory.PodRevisions[c.Name]}
