@@ -15,14 +15,17 @@ import (
 	"testing"
 )
 
-// docs/logging.md lists exactly the keys that the code logs.
+// CONTRIBUTING.md lists exactly the keys that the code logs.
 func TestKeysOfLogsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs/logging.md"))
+	text, err := os.ReadFile(filepath.Join(root, "CONTRIBUTING.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, _ := strings.Cut(string(text), "### Log keys\n")
+	section, _, _ = strings.Cut(section, "\n#")
+
 	documented := make(map[string]bool) // first cells of the table: `a`, or several; levels are in capitals
-	for row := range strings.Lines(string(text)) {
+	for row := range strings.Lines(section) {
 		if cells := strings.Split(row, "|"); len(cells) == 4 {
 			for _, m := range regexp.MustCompile("`([a-z][A-Za-z]*)`").FindAllStringSubmatch(cells[1], -1) {
 				documented[m[1]] = true
@@ -59,12 +62,12 @@ func TestKeysOfLogsAreDocumented(t *testing.T) {
 	}
 	for key, path := range logged {
 		if !documented[key] {
-			t.Errorf("%s logs the key %s, which docs/logging.md does not have", path, key)
+			t.Errorf("%s logs the key %s, which CONTRIBUTING.md does not have", path, key)
 		}
 	}
 	for key := range documented {
 		if logged[key] == "" {
-			t.Errorf("docs/logging.md has the key %s, which is never logged", key)
+			t.Errorf("CONTRIBUTING.md has the key %s, which is never logged", key)
 		}
 	}
 }

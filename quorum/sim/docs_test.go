@@ -52,11 +52,11 @@ func TestNumberOfArrangedBugsIsDocumented(t *testing.T) {
 		}
 	}
 
-	page, err := os.ReadFile("../../docs/testing.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := fmt.Sprintf("%d of the %d bugs", arranged, len(bugs)); !strings.Contains(string(page), want) {
-		t.Errorf("docs/testing.md does not say that %q have a plan of their own", want)
+		t.Errorf("README.md does not say that %q have a plan of their own", want)
 	}
 }
