@@ -65,7 +65,7 @@ func TestCommandsInTheManualExist(t *testing.T) {
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```")
 	commands := regexp.MustCompile(`(?m)(?:^\s*|\$\(| /)quorum ([^#|\n]*)`)
 	found := 0
-	for _, page := range append(pages, "../../README.md") {
+	for _, page := range append(pages, "../../README.md", "../../docs/examples/README.md") {
 		if filepath.Base(page) == "cli.md" {
 			continue // TestExamplesRun runs its commands
 		}

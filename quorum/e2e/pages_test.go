@@ -92,7 +92,9 @@ func TestPageRecipes(t *testing.T) {
 		return
 	}
 	term := openTerminal(t, "recipes", t.TempDir())
-	for _, b := range blocksOf(t, "recipes.md", "\n## Try it without Kubernetes\n") {
+	blocks := blocksOf(t, "recipes.md", "\n## Try it without Kubernetes\n")
+	blocks = append(blocks, blocksOf(t, "examples/README.md", "\n## Reload Prometheus\n")...)
+	for _, b := range blocks {
 		output := term.follow(t, b)
 		if isWalk := strings.HasPrefix(b.script, "find "); isWalk && len(output) != len(b.output) {
 			t.Errorf("the walk finds:\n%swant only:\n%s", output, b.output)
