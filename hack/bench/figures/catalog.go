@@ -58,10 +58,15 @@ func (r row) asRate() row {
 	return r
 }
 
-var readerCounts = []int{10, 100, 1000, 5000}
+// The units of the family gap: the longest time without an acknowledgement after the event, and
+// before it.
+const (
+	pauseUnit = "gap-ms"
+	quietUnit = "quiet-gap-ms"
+)
 
-// fullRateReadersMax is the largest fleet that gets ten writes a second. A larger one gets one.
-const fullRateReadersMax = 1000
+// readerCounts are the points of a curve. All get ten writes a second, whereas 5,000 readers get one.
+var readerCounts = []int{10, 100, 1000}
 
 // series is one figure of the family fanout, by the number of readers.
 type series func(readers int) row
@@ -98,11 +103,11 @@ var (
 	throughput = figure(writerColumns, "writers=256", "values/s", "Writes per second with 256 writers").asRate()
 	start      = figure(tableColumns, "start=1000", "first-ms", "Time until 1,000 new readers are current, s").inThousands()
 
-	stopped = figure(gapColumns, "gap=stop", "gap-ms", "Write pause when the leader stops gracefully, ms")
-	killed  = figure(gapColumns, "gap=kill", "gap-ms", "Write pause when the leader's process crashes, ms")
-	dropped = figure(gapColumns, "gap=dropped", "gap-ms", "Write pause when the leader's machine dies, ms")
-	frozen  = figure(gapColumns, "gap=silent", "gap-ms", "Write pause when the leader's process hangs, ms")
-	rolled  = figure(gapColumns, "gap=rolling", "gap-ms", "Write pause in a rolling restart, ms")
+	stopped = figure(gapColumns, "gap=stop", pauseUnit, "Write pause when the leader stops gracefully, ms")
+	killed  = figure(gapColumns, "gap=kill", pauseUnit, "Write pause when the leader's process crashes, ms")
+	dropped = figure(gapColumns, "gap=dropped", pauseUnit, "Write pause when the leader's machine dies, ms")
+	frozen  = figure(gapColumns, "gap=silent", pauseUnit, "Write pause when the leader's process hangs, ms")
+	rolled  = figure(gapColumns, "gap=rolling", pauseUnit, "Write pause in a rolling restart, ms")
 
 	staleness = inUpdates("roll-stale-ms", "Staleness in a rolling update under %s, s", true)
 )
@@ -150,20 +155,28 @@ func arrival(scenario, label string) row {
 	return figure(tableColumns, scenario, "arrival-ms", label+", s").inThousands()
 }
 
-// table is a block of docs/benchmarks.md or of hack/bench/results/README.md. All its rows have the same columns.
+// table is a block of docs/benchmarks.md or of hack/bench/results/README.md. All its rows have the
+// same columns, and are from one machine. So a scenario that a release does not measure again shares
+// no table with one that it does.
 type table struct {
 	name string
 	rows []row
 }
 
 var tables = []table{
-	{name: "writes", rows: []row{
+	{name: "one-writer", rows: []row{
 		latency,
 		figure(writerColumns, "writers=1", "p99-ms", "Write latency with one writer, p99, ms"),
+		figure(writerColumns, "writers=1", "cpu-us/value", "All members' CPU per write with one writer, µs"),
+	}},
+	{name: "writes", rows: []row{
 		throughput,
 		figure(writerColumns, "writers=256", "p99-ms", "Write latency with 256 writers, p99, ms"),
-		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
+		figure(writerColumns, "writers=256", "cpu-us/value", "All members' CPU per write with 256 writers, µs"),
 		figure(writerColumns, "writers=256", "leader-MiB", "Leader's memory with 256 writers, MiB"),
+	}},
+	{name: "batches", rows: []row{
+		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
 	}},
 	{name: "keys", rows: []row{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
@@ -171,10 +184,22 @@ var tables = []table{
 		figure(tableColumns, "table=cas16-own", "ops/s", "Compare-and-sets per second with 16 clients that each follow only their key").asRate(),
 		figure(tableColumns, "table=cas1-beside100", "ops/s", "Compare-and-sets per second with one client beside 100 consumers").asRate(),
 	}},
-	{name: "readers", rows: slices.Concat(delivery.rows(), []row{
+	{name: "readers", rows: slices.Concat(delivery.rows(), leaderCPU.rows(), []row{readersWrite(1000)})},
+	{name: "cost", rows: slices.Concat(membersCPU.rows(), []row{
+		readerCPU("fanout=1000", "at ten writes a second"),
+		idleMembers(1000), idleClients(1000),
+		leaderMemory(10), leaderMemory(1000), observerRAM(1000),
+	})},
+	{name: "large-fleet", rows: []row{
+		delivery(5000), leaderCPU(5000), membersCPU(5000), leaderMemory(5000), observerRAM(5000),
+	}},
+	{name: "other-rates", rows: []row{
 		figure(fanoutColumns, slowWrites, "delivery-all-ms", "Time until all of 1,000 readers have a write, at three writes a second, ms"),
+		readerCPU(slowWrites, "at three writes a second"),
 		figure(fanoutColumns, burst, "burst-all-ms", "Time until all of 1,000 readers have a burst of 100 writes, ms"),
-	}, leaderCPU.rows(), []row{readersWrite(1000)})},
+		figure(fanoutColumns, burst, "cpu-us/value", "All members' CPU per write with 1,000 readers, in a burst, ms").inThousands(),
+		readerCPU(burst, "in a burst"),
+	}},
 	{name: "at-leader", rows: slices.Concat(
 		byPlacement("p50-ms", "Write latency with 1,000 consumers at %s, median, ms", false),
 		byPlacement("p99-ms", "Write latency with 1,000 consumers at %s, p99, ms", false),
@@ -200,9 +225,12 @@ var tables = []table{
 		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
 	}},
 	{name: "pauses", rows: []row{
+		figure(gapColumns, stopped.scenario, quietUnit, "Longest pause without an event, ms"),
 		stopped, killed, dropped, frozen,
-		figure(gapColumns, "gap=silent1s", "gap-ms", "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
-		figure(gapColumns, "gap=silent-overhead", "gap-ms", "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
+	}},
+	{name: "timeouts", rows: []row{
+		figure(gapColumns, "gap=silent1s", pauseUnit, "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
+		figure(gapColumns, "gap=silent-overhead", pauseUnit, "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
 	}},
 	{name: "handoff", rows: []row{rolled}},
 	{name: "updates", rows: slices.Concat(
@@ -210,17 +238,6 @@ var tables = []table{
 		inUpdates("pause-ms", "Write pause in a rolling update under %s, ms", false),
 		inUpdates("stop-ms", "A member's longest stop in a rolling update under %s, s", true),
 	)},
-	{name: "cost", rows: []row{
-		membersCPU(10), membersCPU(1000), membersCPU(5000),
-		figure(fanoutColumns, burst, "cpu-us/value", "All members' CPU per write with 1,000 readers, in a burst, ms").inThousands(),
-		readerCPU("fanout=1000", "at ten writes a second"), readerCPU(slowWrites, "at three writes a second"), readerCPU(burst, "in a burst"),
-		idleMembers(1000), idleClients(1000),
-		leaderMemory(10), leaderMemory(1000), leaderMemory(5000), observerRAM(1000), observerRAM(5000),
-	}},
-	{name: "write-cost", rows: []row{
-		figure(writerColumns, "writers=1", "cpu-us/value", "All members' CPU per write with one writer, µs"),
-		figure(writerColumns, "writers=256", "cpu-us/value", "All members' CPU per write with 256 writers, µs"),
-	}},
 	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
 }
 
@@ -235,8 +252,8 @@ type highlight struct {
 var highlights = []highlight{
 	{row: stopped, ours: withFranzGo},
 	{row: killed, ours: withFranzGo},
+	{row: dropped, ours: tablesSystem},
 	{row: frozen, ours: withFranzGo},
-	{row: frozen, ours: tablesSystem},
 	{row: throughput, ours: withFranzGo},
 	{row: delivery(1000), ours: tablesSystem},
 	{row: idleClients(1000), ours: tablesSystem},

@@ -1,10 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+)
+
+const (
+	onXeon      = "cpu: Xeon\ncores: 2\nquorum: 0.9.0\n"
+	xeonCaption = "\nVersion 0.9.0 was measured on 2 cores (Xeon).\n"
 )
 
 func parsed(t *testing.T, text string) *results {
@@ -17,7 +23,7 @@ func parsed(t *testing.T, text string) *results {
 }
 
 func TestTableHasMediansAndFailures(t *testing.T) {
-	r := parsed(t, `
+	r := parsed(t, onXeon+`
 BenchmarkLog/gap=kill/system=ours-tables 1 90 gap-ms
 BenchmarkLog/gap=kill/system=ours-tables 1 10 gap-ms
 BenchmarkLog/gap=kill/system=ours-tables 1 20 gap-ms
@@ -29,7 +35,7 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 |---|--:|--:|--:|--:|
 | Write pause when the leader's process crashes, ms | 20 (10–90) | – | 1,200 (failed in some rounds) | 3 |
 | Write pause when the leader's process hangs, ms | – | too slow | – | 1 |
-`
+` + xeonCaption
 	if diff := cmp.Diff(want, r.blocks()["pauses"]); diff != "" {
 		t.Error(diff)
 	}
@@ -88,8 +94,8 @@ BenchmarkLog/writers=256/system=ours 1 19000 values/s
 BenchmarkLog/gap=stop/system=ours 1 10 gap-ms
 BenchmarkLog/gap=stop/system=ours 1 30 gap-ms
 BenchmarkLog/gap=stop/system=etcd 1 25 gap-ms
-BenchmarkLog/gap=silent/system=ours-tables 1 2000 gap-ms
-BenchmarkLog/gap=silent/system=etcd 1 1200 gap-ms
+BenchmarkLog/gap=dropped/system=ours-tables 1 2000 gap-ms
+BenchmarkLog/gap=dropped/system=etcd 1 1200 gap-ms
 kafka: 4.4.0
 java: 17.0.15
 BenchmarkLog/writers=256/system=kafka 1 26000 values/s
@@ -98,10 +104,10 @@ BenchmarkLog/gap=stop/system=kafka 1 80 gap-ms
 BenchmarkLog/gap=stop/system=kafka-flush 1 90 gap-ms`)
 	blocks := r.blocks()
 
-	want := `| Measurement | Our client | quorum | Kafka | etcd | NATS |
+	want := `| Measurement | Client | quorum | Kafka | etcd | NATS |
 |---|---|--:|--:|--:|--:|
 | Write pause when the leader stops gracefully, ms | franz-go | 20 | 80 | 25 ≈ | – |
-| Write pause when the leader's process hangs, ms | Tables | 2,000 | – | 1,200 | – |
+| Write pause when the leader's machine dies, ms | Tables | 2,000 | – | 1,200 | – |
 | Writes per second with 256 writers | franz-go | 19,000 | 26,000 (flushing: 9,000) | – | – |
 
 Version 0.9.0 was measured on 2 cores (Xeon).
@@ -122,7 +128,7 @@ Version 0.9.0 was measured on 2 cores (Xeon).
 }
 
 func TestAPartialRunKeepsTheVersionOfEachRow(t *testing.T) {
-	r := parsed(t, `
+	r := parsed(t, onXeon+`
 quorum: 0.8.0
 BenchmarkLog/restart=1000/system=ours 1 300 roll-stale-ms
 quorum: 0.9.0
@@ -133,29 +139,30 @@ BenchmarkLog/restart=5000-operator/system=ours 1 4000 roll-stale-ms`)
 | Staleness in a rolling update under 1,000 readers, s | 0.30 | – | 1 | 0.8.0 |
 | Staleness in a rolling update under 5,000 readers, observers first, s | – | 9.0 | 1 | 0.9.0 |
 | Staleness in a rolling update under 5,000 readers, in the operator's order, s | 4.0 | 9.0 | 1 | 0.9.0 |
+
+Version 0.8.0 was measured on 2 cores (Xeon).
+Version 0.9.0 was measured on 2 cores (Xeon).
 `
 	if diff := cmp.Diff(want, r.blocks()["updates"]); diff != "" {
 		t.Error(diff)
 	}
-	if got := r.blocks()["setup"]; strings.Count(got, "Version 0.8.0") != 1 || strings.Count(got, "Version 0.9.0") != 1 {
-		t.Errorf("got %q, want each version once", got)
-	}
 }
 
 func TestOnlyTheTimesOfASaturatedFanoutAreMarked(t *testing.T) {
-	r := parsed(t, `
-cores: 2
+	r := parsed(t, onXeon+`
 BenchmarkLog/fanout=1000/system=etcd 1 148 delivery-all-ms 10 values/s 90000 cpu-us/value 90000 client-us/value 36000 leader-us/value
 BenchmarkLog/fanout=1000/system=nats 1 58 delivery-all-ms 10 values/s 80000 cpu-us/value 40000 client-us/value
 BenchmarkLog/fanout=1000-slow/system=etcd 1 90 delivery-all-ms 3 values/s 90000 cpu-us/value 90000 client-us/value`)
 	want := `| Measurement | etcd | NATS | Rounds |
 |---|--:|--:|--:|
 | Time until all of 1,000 readers have a write, ms | 148 † | 58 | 1 |
-| Time until all of 1,000 readers have a write, at three writes a second, ms | 90 | – | 1 |
 | Leader's CPU per write with 1,000 readers, ms | 36 | – | 1 |
-`
+` + xeonCaption
 	if diff := cmp.Diff(want, r.blocks()["readers"]); diff != "" {
 		t.Error(diff)
+	}
+	if got, want := r.blocks()["other-rates"], "at three writes a second, ms | 90 | 1 |"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want no mark in %s", got, want)
 	}
 	if got, want := r.blocks()["cost"], "at ten writes a second, µs | 90 | 40 |"; !strings.Contains(got, want) {
 		t.Errorf("got %s, want one reader's CPU time %s", got, want)
@@ -163,7 +170,7 @@ BenchmarkLog/fanout=1000-slow/system=etcd 1 90 delivery-all-ms 3 values/s 90000 
 }
 
 func TestBehindRanksByTheBestPeer(t *testing.T) {
-	r := parsed(t, `
+	r := parsed(t, onXeon+`
 BenchmarkLog/writers=1/system=ours 1 1 p50-ms
 BenchmarkLog/writers=1/system=etcd 1 2 p50-ms
 BenchmarkLog/writers=256/system=ours 1 100 values/s
@@ -182,7 +189,7 @@ BenchmarkLog/start=1000/system=etcd 1 7000 first-ms`)
 | Time until all of 100 readers have a write, ms | Kafka consumers | NATS | 40 | 10 | 4.0 |
 | Leader's CPU per write with 100 readers, ms | Kafka consumers | NATS | 3.0 | 1.0 | 3.0 |
 | Writes per second with 256 writers | franz-go | hashicorp/raft | 100 | 200 | 2.0 |
-`
+` + xeonCaption
 	if diff := cmp.Diff(want, r.behind()); diff != "" {
 		t.Error(diff)
 	}
@@ -195,6 +202,61 @@ BenchmarkLog/writers=1/system=ours 1 9 p50-ms
 BenchmarkLog/writers=1/system=etcd 1 2 p50-ms`)
 	if got := r.behind(); got != "" {
 		t.Errorf("got %s, want no row", got)
+	}
+}
+
+func TestBehindHasATableForEachMachine(t *testing.T) {
+	r := parsed(t, onXeon+`
+BenchmarkLog/writers=1/system=ours 1 2 p50-ms
+BenchmarkLog/writers=1/system=etcd 1 1 p50-ms
+cpu: EPYC
+BenchmarkLog/gap=kill/system=ours 1 30 gap-ms
+BenchmarkLog/gap=kill/system=etcd 1 10 gap-ms`)
+	const head = "| Measurement | Client | Best peer | quorum | Peer | Factor |\n|---|---|---|--:|--:|--:|\n"
+	want := head + `| Write pause when the leader's process crashes, ms | franz-go | etcd | 30 | 10 | 3.0 |
+
+Version 0.9.0 was measured on 2 cores (EPYC).
+
+` + head + `| Write latency with one writer, median, ms | franz-go | etcd | 2.0 | 1.0 | 2.0 |
+` + xeonCaption
+	if diff := cmp.Diff(want, r.behind()); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestPausesThatDifferOnlyByOrdinaryLatencyAreLevel(t *testing.T) {
+	type round struct{ pause, quiet int }
+	own := []round{{pause: 7, quiet: 5}, {pause: 9, quiet: 4}} // the event adds 2 and 5 ms
+
+	for _, test := range []struct {
+		name  string
+		peer  []round
+		level bool
+	}{
+		{name: "within its own latency", peer: []round{{pause: 10, quiet: 12}, {pause: 13, quiet: 14}}, level: true},
+		{name: "adds as much", peer: []round{{pause: 14, quiet: 11}, {pause: 15, quiet: 11}}, level: true},
+		{name: "longer, but adds less", peer: []round{{pause: 12, quiet: 11}, {pause: 13, quiet: 12}}, level: true},
+		{name: "shorter, but adds as much", peer: []round{{pause: 4, quiet: 1}, {pause: 5, quiet: 1}}, level: true},
+		{name: "overlaps, but adds more", peer: []round{{pause: 8, quiet: 1}, {pause: 20, quiet: 1}}, level: true},
+		{name: "longer, and adds more", peer: []round{{pause: 17, quiet: 11}, {pause: 53, quiet: 10}}, level: false},
+		{name: "shorter, and adds less", peer: []round{{pause: 2, quiet: 1}, {pause: 3, quiet: 2}}, level: false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var text strings.Builder
+			for system, rounds := range map[string][]round{"ours": own, "etcd": test.peer} {
+				for _, each := range rounds {
+					fmt.Fprintf(&text, "BenchmarkLog/gap=stop/system=%s 1 %d gap-ms %d quiet-gap-ms\n", system, each.pause, each.quiet)
+				}
+			}
+
+			r := parsed(t, text.String())
+			if got := strings.Contains(r.highlights(), levelMark); got != test.level {
+				t.Errorf("marked as level = %t, want %t:\n%s", got, test.level, r.highlights())
+			}
+			if test.level && len(r.deficits(stopped)) > 0 {
+				t.Errorf("a level pause counts as a deficit:\n%s", r.behind())
+			}
+		})
 	}
 }
 

@@ -5,19 +5,13 @@ import (
 	"strings"
 )
 
-// levelMark follows a peer's figure if the range of its rounds overlaps ours. The README explains it.
+// levelMark follows a peer's figure if it is level with ours. The README explains it.
 const levelMark = "≈"
 
 // highlights returns the README's table, and the machine of its rows. It leaves the ranges to
 // docs/benchmarks.md.
 func (r *results) highlights() string {
-	shown := *r
-	shown.setups = map[string]setup{}
-	for _, h := range highlights {
-		if s, measured := r.setups[h.row.scenario]; measured {
-			shown.setups[h.row.scenario] = s
-		}
-	}
+	shown := r.subset(highlightRows())
 
 	var lines [][]string
 	for _, h := range highlights {
@@ -26,16 +20,19 @@ func (r *results) highlights() string {
 			lines = append(lines, shown.withVersion(line, r.version(h.row)))
 		}
 	}
-	if len(lines) == 0 {
-		return ""
-	}
+	return shown.captioned([]string{"Measurement", "Client", "quorum", kafka.title, etcd.title, nats.title}, lines, 2)
+}
 
-	head := []string{"Measurement", "Our client", "quorum", kafka.title, etcd.title, nats.title}
-	return markdown(shown.withVersion(head, "Version"), lines, 2) + "\n" + shown.describe(setup.machine)
+func highlightRows() []row {
+	var rows []row
+	for _, h := range highlights {
+		rows = append(rows, h.row)
+	}
+	return rows
 }
 
 func (r *results) peerCell(h highlight, peer column) string {
-	if r.overlap(h.row, h.ours, peer) {
+	if r.level(h.row, h.ours, peer) {
 		return r.medianWith(h.row, peer, " "+levelMark)
 	}
 	return r.medianWith(h.row, peer, "")

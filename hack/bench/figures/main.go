@@ -1,7 +1,7 @@
 // Figures writes the tables and plots of the benchmarks' pages and the README from the files in hack/bench/results: `make figures`.
 //
-// results.go reads those files. catalog.go chooses the figures and names them, tables.go, highlights.go, files.go and plots.go
-// format them, and main.go puts them between the markers of the pages.
+// results.go reads those files. catalog.go chooses the figures and names them, tables.go, highlights.go, files.go, sizing.go
+// and plots.go format them, and main.go puts them between the markers of the pages.
 package main
 
 import (
@@ -27,7 +27,7 @@ func run(root string) error {
 		return err
 	}
 	blocks := all.blocks()
-	for _, page := range []string{"README.md", "docs/benchmarks.md", "hack/bench/results/README.md"} {
+	for _, page := range []string{"README.md", "docs/benchmarks.md", "docs/sizing.md", "hack/bench/results/README.md"} {
 		path := filepath.Join(root, page)
 		text, err := os.ReadFile(path)
 		if err != nil {

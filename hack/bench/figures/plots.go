@@ -6,7 +6,6 @@ import (
 	"html"
 	"image/color"
 	"math"
-	"slices"
 	"strings"
 
 	"gonum.org/v1/plot"
@@ -176,8 +175,6 @@ func (s series) drawLines(p *plot.Plot, r *results) error {
 		if err != nil {
 			return err
 		}
-		// A line joins only points with the same write rate.
-		line.XYs = slices.DeleteFunc(slices.Clone(points), func(p plotter.XY) bool { return p.X > fullRateReadersMax })
 		dots.GlyphStyle = glyphs[c.system]
 		line.Color, line.Width = dots.Color, 1.5
 		p.Add(line, dots)

@@ -24,6 +24,14 @@ type results struct {
 // setup has the machine and the versions of a run.
 type setup map[string]string
 
+// machine identifies where a run took place. Virtual machines with different disks and neighbors
+// report the same CPU, so it includes the ID of the kernel's boot. Results up to 0.14.0 lack that.
+type machine struct{ cpu, cores, linux, filesystem, boot string }
+
+func (s setup) machine() machine {
+	return machine{cpu: s["cpu"], cores: s["cores"], linux: s["linux"], filesystem: s["filesystem"], boot: s["boot"]}
+}
+
 // turn is one system in one scenario.
 type turn struct{ scenario, system string }
 
@@ -154,8 +162,51 @@ func (r *results) saturates(t turn) bool {
 	return false
 }
 
-// overlap reports whether the ranges of two systems' rounds have a value in common.
-func (r *results) overlap(of row, one, other column) bool {
+// level reports whether the rounds fail to show that one of two systems is better. A system leads if
+// its worst round is better than the other's best. A pause must also lead without the part that is
+// ordinary latency, or a system with slower writes would seem to have a slower failover.
+func (r *results) level(of row, one, other column) bool {
 	a, b := r.sorted(of, one.system), r.sorted(of, other.system)
-	return len(a) > 0 && len(b) > 0 && a[0] <= b[len(b)-1] && b[0] <= a[len(a)-1]
+	if len(a) == 0 || len(b) == 0 {
+		return false
+	}
+
+	order := compareRanges(a, b)
+	if order == 0 || of.unit != pauseUnit {
+		return order == 0
+	}
+	return compareRanges(r.addedPauses(of, one), r.addedPauses(of, other)) != order
+}
+
+// addedPauses returns by how much each round's pause exceeds the longest one before its event.
+func (r *results) addedPauses(of row, c column) []float64 {
+	values := r.values[turn{scenario: of.scenario, system: c.system}]
+	added, quiet := slices.Clone(values[pauseUnit]), values[quietUnit]
+	for i := range min(len(added), len(quiet)) {
+		added[i] = max(0, added[i]-quiet[i])
+	}
+	return added
+}
+
+// compareRanges returns -1 if all of a is below all of b, 1 if it is above, and 0 if they overlap.
+func compareRanges(a, b []float64) int {
+	switch {
+	case slices.Max(a) < slices.Min(b):
+		return -1
+	case slices.Min(a) > slices.Max(b):
+		return 1
+	}
+	return 0
+}
+
+// subset returns the results with the setups of only these rows, for the text around their table.
+func (r *results) subset(rows []row) *results {
+	part := *r
+	part.setups = map[string]setup{}
+	for _, each := range rows {
+		if s, measured := r.setups[each.scenario]; measured {
+			part.setups[each.scenario] = s
+		}
+	}
+	return &part
 }

@@ -14,16 +14,18 @@ import (
 func (p published) blocks() map[string]string {
 	blocks := p.quorum.blocks()
 	maps.Copy(blocks, p.files.filesBlocks())
-	blocks["operator"] = p.operator.operator() + "\n" + p.operator.describe(setup.machine)
+	blocks["operator"] = p.operator.operator() + "\n" + p.operator.describe(setup.caption)
 	return blocks
 }
 
 // blocks returns those of `make bench-release`.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
-		"setup":      r.describe(setup.machine) + r.describe(setup.versions) + r.describe(setup.kafka),
+		"setup":      r.describe(setup.versions) + r.describe(setup.kafka),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
+		"curves":     r.subset(delivery.rows()).describe(setup.caption),
+		"sizing":     r.sizing(),
 	}
 	for _, t := range tables {
 		blocks[t.name] = r.table(t)
@@ -55,7 +57,7 @@ func (r *results) withVersion(line []string, cell string) []string {
 
 func (r *results) version(of row) string { return r.setups[of.scenario]["quorum"] }
 
-func (s setup) machine() string {
+func (s setup) caption() string {
 	text := fmt.Sprintf("Version %s was measured on %s cores (%s)", s["quorum"], s["cores"], s["cpu"])
 	if s["linux"] != "" {
 		text += ", with Linux " + s["linux"]
@@ -109,7 +111,16 @@ func (r *results) medianWith(of row, c column, suffix string) string {
 	return text
 }
 
+// captioned returns a table, and below it the version and the machine of its rows.
+func (r *results) captioned(head []string, lines [][]string, textColumns int) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	return markdown(r.withVersion(head, "Version"), lines, textColumns) + "\n" + r.describe(setup.caption)
+}
+
 func (r *results) table(t table) string {
+	shown := r.subset(t.rows)
 	columns := slices.DeleteFunc(slices.Clone(t.rows[0].columns), func(c column) bool {
 		return !slices.ContainsFunc(t.rows, func(each row) bool { return r.cell(each, c) != notMeasured })
 	})
@@ -125,10 +136,10 @@ func (r *results) table(t table) string {
 			rounds = max(rounds, r.rounds[turn{scenario: each.scenario, system: c.system}])
 		}
 		if slices.ContainsFunc(line[1:], func(cell string) bool { return cell != notMeasured }) {
-			lines = append(lines, r.withVersion(append(line, strconv.Itoa(rounds)), r.version(each)))
+			lines = append(lines, shown.withVersion(append(line, strconv.Itoa(rounds)), r.version(each)))
 		}
 	}
-	return markdown(r.withVersion(append(head, "Rounds"), "Version"), lines, 1)
+	return shown.captioned(append(head, "Rounds"), lines, 1)
 }
 
 // deficit is a figure in which a peer is better.
@@ -160,7 +171,7 @@ func (r *results) deficits(of row) []deficit {
 			case of.higherIsBetter:
 				factor = theirs / value
 			}
-			if factor >= noise && !r.overlap(of, own, peer) {
+			if factor >= noise && !r.level(of, own, peer) {
 				all = append(all, deficit{row: of, ours: own, peer: peer, factor: factor})
 			}
 		}
@@ -180,10 +191,11 @@ func (r *results) allDeficits() []deficit {
 	return all
 }
 
-// behind lists the largest deficits. It keeps only the largest of each figure in a family of scenarios, so that one weakness does
-// not hide the others.
+// behind lists the largest deficits, in one table for each machine. It keeps only the largest of each
+// figure in a family of scenarios, so that one weakness does not hide the others.
 func (r *results) behind() string {
-	var lines [][]string
+	var machines []machine
+	byMachine := map[machine][]deficit{}
 	listed := map[string]bool{}
 	for _, d := range r.allDeficits() {
 		family, _, _ := strings.Cut(d.row.scenario, "=")
@@ -192,15 +204,38 @@ func (r *results) behind() string {
 			continue
 		}
 		listed[kind] = true
+
+		m := r.setups[d.row.scenario].machine()
+		if byMachine[m] == nil {
+			machines = append(machines, m)
+		}
+		byMachine[m] = append(byMachine[m], d)
+	}
+
+	var all []string
+	for _, m := range machines {
+		all = append(all, r.deficitTable(byMachine[m]))
+	}
+	return strings.Join(all, "\n")
+}
+
+func (r *results) deficitTable(deficits []deficit) string {
+	var rows []row
+	for _, d := range deficits {
+		rows = append(rows, d.row)
+	}
+	shown := r.subset(rows)
+
+	var lines [][]string
+	for _, d := range deficits {
 		factor := notMeasured
 		if !math.IsInf(d.factor, 1) {
 			factor = fmt.Sprintf("%.1f", d.factor)
 		}
 		line := []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor}
-		lines = append(lines, r.withVersion(line, r.version(d.row)))
+		lines = append(lines, shown.withVersion(line, r.version(d.row)))
 	}
-	head := []string{"Measurement", "Client", "Best peer", "quorum", "Peer", "Factor"}
-	return markdown(r.withVersion(head, "Version"), lines, 3)
+	return shown.captioned([]string{"Measurement", "Client", "Best peer", "quorum", "Peer", "Factor"}, lines, 3)
 }
 
 func (r *results) operator() string {
