@@ -32,18 +32,26 @@ type addresses struct {
 	Client, Controller, Health []string
 }
 
+// build returns the quorum program.
+func build(t *testing.T) string {
+	t.Helper()
+	if *program != "" {
+		return *program
+	}
+
+	binary := filepath.Join(t.TempDir(), "quorum")
+	compile := exec.Command("go", "build", "-o", binary, "./quorum")
+	compile.Dir = filepath.Join("..", "..")
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("go build ./quorum: %v\n%s", err, out)
+	}
+	return binary
+}
+
 // quorum runs `quorum dev` for the time of the test.
 func quorum(t *testing.T) (string, addresses) {
 	t.Helper()
-	binary := *program
-	if binary == "" {
-		binary = filepath.Join(t.TempDir(), "quorum")
-		build := exec.Command("go", "build", "-o", binary, "./quorum")
-		build.Dir = filepath.Join("..", "..")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("go build ./quorum: %v\n%s", err, out)
-		}
-	}
+	binary := build(t)
 	dev := exec.Command(binary, "dev", "-o", "json")
 	dev.Stderr = os.Stderr
 	out, err := dev.StdoutPipe()
@@ -210,7 +218,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 		fmt.Fprintf(&lines, "key-%d\tvalue\n", i)
 	}
 	run(lines.String(), "append", "--bootstrap", quorum.Client[0])
-	page.until(`document.querySelector("#events").textContent.includes("handed its leadership to node") && document.querySelector("#events .gap") !== null`)
+	page.until(`document.querySelector("#events").textContent.includes("handed its leadership to node") && document.querySelector("#events .gap")?.textContent.startsWith("write pause ")`)
 	page.until(fmt.Sprintf(`![%q, "none"].includes(document.querySelector("#leader").textContent)`, before))
 	page.until(`Number(document.querySelector("#committed").textContent.replaceAll(",", "")) >= 3000`)
 	page.until(`document.querySelector("#curve path").getAttribute("d").length > 20`)
