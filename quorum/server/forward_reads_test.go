@@ -193,7 +193,12 @@ func TestRepeatedListOffsetsIgnoresAnOldEpoch(t *testing.T) {
 
 		former, _ := c.handOffAndSettle()
 		k := monitorAt(former)
-		k.expect(request, raft.FencedLeaderEpoch, raft.NoError)
+		k.expect(request, raft.NotLeaderOrFollower, raft.NoError)
+
+		own := request.ResponseKind()
+		if err := own.ReadFrom(k.exchange(wire.OwnClientID, request)[5:]); err != nil || firstError(reflect.ValueOf(own)) != raft.FencedLeaderEpoch {
+			t.Errorf("our own client got %+v and %v, want FENCED_LEADER_EPOCH", own, err)
+		}
 
 		c.lead(former)
 		k.expect(request, raft.FencedLeaderEpoch, raft.NoError)
