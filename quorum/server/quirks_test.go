@@ -16,6 +16,8 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/group"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -88,13 +90,17 @@ func TestOwnClientIsRecognized(t *testing.T) {
 // introduce connects as a renamed library would, with one ApiVersions request for each of the
 // correlation IDs. All but the last have a version that the member does not know.
 func introduce(m *testMember, correlationIDs ...int32) *kafkaConn {
+	return introduceAs(m, "karafka", correlationIDs...)
+}
+
+func introduceAs(m *testMember, software string, correlationIDs ...int32) *kafkaConn {
 	t, conn := m.cluster.t, m.cluster.mustConnect(m.Listeners[config.Client])
 	t.Helper()
 	k := &kafkaConn{t: t, conn: conn, in: bufio.NewReader(conn)}
 
 	var frame []byte
 	for i, id := range correlationIDs {
-		request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "karafka", ClientSoftwareVersion: "2.5"}
+		request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "2.5"}
 		if i < len(correlationIDs)-1 {
 			request.Version = 100
 		}
@@ -140,6 +146,10 @@ func TestFirstOffsetFetchOfLibrdkafkaIsForwarded(t *testing.T) {
 
 		if !introduce(former, 0, 1).send(request, &response) || response.Groups[0].ErrorCode != kerr.NotCoordinator.Code {
 			t.Errorf("a client that counts from 0 and repeats ApiVersions gets %+v, want NOT_COORDINATOR", response)
+		}
+
+		for _, software := range []string{"sarama", "apache-kafka-java"} { // they count on after a reconnect
+			introduceAs(former, software, 7).expect(request, group.NotCoordinator, raft.NoError)
 		}
 
 		// This leader still has a coordinator when the request arrives, but cannot confirm that it leads.
