@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -36,6 +37,7 @@ func TestMaintenance(t *testing.T) {
 	for _, address := range []string{"Pod", "Service"} {
 		t.Run(address, func(t *testing.T) {
 			onPods(t, func(s *suite) {
+				s.step("the Pods get CPU time before the clients", s.prioritizePods)
 				c := s.formUnderAllLibraries(address)
 				if *slowProxy {
 					s.step("kube-proxy becomes slow", s.slowDownProxy)
@@ -51,6 +53,27 @@ func TestMaintenance(t *testing.T) {
 			}, "libraries")
 		})
 	}
+}
+
+// prioritizePods gives the Pods of all nodes the highest CPU weight until the test ends. Together they
+// otherwise weigh as much as one client process, and starve when all clients log in at once. On
+// separate machines, a client could not take a member's CPU time.
+func (s *suite) prioritizePods(context.Context) (string, error) {
+	file, weightMax := "/sys/fs/cgroup/localkube/cpu.weight", "10000"
+	if _, err := os.Stat(file); err != nil { // cgroups v1
+		file, weightMax = "/sys/fs/cgroup/cpu/localkube/cpu.shares", "102400"
+	}
+
+	previous, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	s.t.Cleanup(func() {
+		if err := os.WriteFile(file, previous, 0o600); err != nil {
+			s.t.Error(err)
+		}
+	})
+	return "they weigh 100 times as much as a client process", os.WriteFile(file, []byte(weightMax), 0o600)
 }
 
 // formUnderAllLibraries forms a quorum with this spec.advertisedAddress, and starts its clients.
