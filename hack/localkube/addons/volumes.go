@@ -67,11 +67,11 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 	if err := os.Chmod(path, 0o777); err != nil { //nolint:gosec // pods run as any user
 		return err
 	}
-	var affinity *corev1.VolumeNodeAffinity
-	if class.Parameters["pinned"] == "true" {
-		affinity = onlyOn(claim.Annotations[selectedNode])
+	affinity, err := v.affinity(ctx, class.Parameters["pinned"], claim.Annotations[selectedNode])
+	if err != nil {
+		return err
 	}
-	err := v.Create(ctx, &corev1.PersistentVolume{
+	err = v.Create(ctx, &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{provisionedBy: provisioner}},
 		Spec: corev1.PersistentVolumeSpec{
 			StorageClassName:              class.Name,
@@ -92,10 +92,26 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 	return err
 }
 
-// onlyOn returns the affinity of a local disk, which no other node can mount.
-func onlyOn(node string) *corev1.VolumeNodeAffinity {
-	hostname := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}
-	term := corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{hostname}}
+// affinity returns the nodes that can mount a new volume of that node. The StorageClass's parameter
+// pinned is "true" for a local disk, and "zone" for a zonal one. Every node can mount the others.
+func (v volumes) affinity(ctx context.Context, pinned, nodeName string) (*corev1.VolumeNodeAffinity, error) {
+	switch pinned {
+	case "true":
+		return onlyWhere(corev1.LabelHostname, nodeName), nil
+	case "zone":
+		var node corev1.Node
+		if err := v.Get(ctx, client.ObjectKey{Name: nodeName}, &node); err != nil {
+			return nil, err
+		}
+		return onlyWhere(corev1.LabelTopologyZone, node.Labels[corev1.LabelTopologyZone]), nil
+	default:
+		return nil, nil
+	}
+}
+
+func onlyWhere(label, value string) *corev1.VolumeNodeAffinity {
+	requirement := corev1.NodeSelectorRequirement{Key: label, Operator: corev1.NodeSelectorOpIn, Values: []string{value}}
+	term := corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{requirement}}
 	return &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}
 }
 
