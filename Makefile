@@ -367,13 +367,17 @@ tutorial: ## Run the commands of docs/tutorial.md on a new cluster, and compare 
 	go test -tags=e2e -c -o dist/tutorial/test ./hack/tutorial
 	hack/tutorial/shell env -C hack/tutorial ../../dist/tutorial/test -test.v -test.run '^TestTutorial$$' $(if $(RECORD),-record)
 
+# The module with the CRDs for Traefik's Gateway.
+GATEWAY_API = sigs.k8s.io/gateway-api@v1.5.1
 AT_ONCE ?= 8
 .PHONY: procedures
-procedures: ## Run the manual's procedures that delete or rescue data on a new cluster, AT_ONCE=8 at a time; RUN=Orphan selects (root)
+procedures: ## Run the manual's procedures that delete, rescue or expose data on a new cluster, AT_ONCE=8 at a time; RUN=Orphan selects (root)
 	@hack/localkube/down
 	go test -tags=e2e -c -o dist/tutorial/test ./hack/tutorial
 	@hack/tools/program weed >/dev/null # the cluster's network reaches no registry
-	helm=$$(hack/tools/program helm) && PATH="$(CURDIR)/dist/$(ARCH):$$PATH:$$(dirname "$$helm")" hack/tutorial/shell \
+	go mod download $(GATEWAY_API)
+	helm=$$(hack/tools/program helm) && traefik=$$(hack/tools/program traefik) && GATEWAY_API=$$(go env GOMODCACHE)/$(GATEWAY_API) \
+		PATH="$(CURDIR)/dist/$(ARCH):$$PATH:$$(dirname "$$helm"):$$(dirname "$$traefik")" hack/tutorial/shell \
 		env -C hack/tutorial ../../dist/tutorial/test -test.v -test.parallel $(AT_ONCE) -test.run '^TestProcedures$$/($(RUN))'
 
 .PHONY: e2e-rot

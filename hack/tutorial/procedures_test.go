@@ -16,7 +16,7 @@ const oneVoter = `'voters: {replicas: 1}'`
 
 // procedures lists the slowest ones first, so that none of them runs alone at the end.
 func procedures(m manual) []procedure {
-	return slices.Concat(uninstallations(m), restores(m), rescues(m), passwords(m), deletions(m), diagnoses(m))
+	return slices.Concat(uninstallations(m), restores(m), rescues(m), passwords(m), deletions(m), diagnoses(m), externalAccess(m))
 }
 
 func installation(m manual) script {
@@ -198,6 +198,28 @@ func diagnoses(m manual) []procedure {
 			m.section(page, "Troubleshooting", "port-forward").with("orders-0 8080", "$LEADER 28080:8080 >forward.log 2>&1 & FORWARD=$!"),
 			do("eventually curl --fail --silent --noproxy '*' --output /dev/null http://localhost:28080", "kill $FORWARD"),
 			do("want_still_hung", "resume_follower", "want_keys"),
+		}},
+	}
+}
+
+func externalAccess(m manual) []procedure {
+	const page, laptop = "external.md", "kcat on a laptop"
+	create := do("create_quorum 'observers: {replicas: 1}'")
+	copyFiles := m.section(page, "Clients outside the cluster", "ca.crt")
+
+	return []procedure{
+		{name: "PortForward", steps: []script{
+			create, do("note_port_forwards"),
+			m.section(page, laptop, "port-forward"), do("eventually want_local_ports"), copyFiles,
+			m.section(page, laptop, "kcat"), do("want_printed flags/theme=blue", "want_kcat localhost:9094"),
+		}},
+		// The Gateway gets another port, because the port-forward of the other procedure has 9094.
+		{name: "OneLoadBalancer", steps: []script{
+			create, do("add_admin", "start_traefik 29094"),
+			m.section(page, "One load balancer").with("port: 9094", "port: 29094").with(`"host":`, `"port":29094,"host":`),
+			do("resolve_names_to_loopback"), copyFiles.with("quorum list", "with_names quorum list"),
+			do("want_printed flags/theme", "with_names want_kcat orders-bootstrap.example.com:29094"),
+			do("kubectl quorum handoff orders", "with_names want_kcat orders-bootstrap.example.com:29094"),
 		}},
 	}
 }

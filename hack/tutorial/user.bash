@@ -1,5 +1,5 @@
 # The functions with which procedures_test.go prepares a procedure and checks its result. They run with set -e, in the terminal of
-# the manual's commands. The runner sets IMAGE, NAMESPACE, ROOT and AWS_ENDPOINT_URL.
+# the manual's commands. The runner sets IMAGE, NAMESPACE, ROOT and AWS_ENDPOINT_URL, and make sets GATEWAY_API.
 
 SELECTOR=kraft-operator.io/quorum
 MANIFEST=orders.yaml # the file into which the manual's yaml blocks are merged
@@ -61,6 +61,7 @@ create_namespace() {
 
 clean_up() {
 	touch stop-writer
+	if [ -e background-pids ]; then xargs kill <background-pids || true; fi
 	if [ -n "${HUNG_PID:-}" ]; then resume_follower || true; fi # its container may have been restarted
 	kubectl delete namespace "$NAMESPACE" --ignore-not-found --wait=false
 }
@@ -119,6 +120,7 @@ stop_writer() {
 	eventually test -e writer-stopped
 }
 
+add_admin() { kubectl patch mq orders --type merge -p '{"spec":{"security":{"users":[{"name":"ops","role":"Admin"}]}}}'; }
 save_pods() { PODS=$(pods); }
 pods() { kubectl get pod --selector $SELECTOR=orders -o jsonpath='{range .items[*]}{.metadata.uid} {.status.containerStatuses[*].state.running.startedAt}, {end}'; }
 
@@ -138,6 +140,31 @@ metadata: {name: orders-before}
 spec: {voters: {replicas: 1}, security: {mode: TLS}, restore: {from: {endpoint: "$AWS_ENDPOINT_URL"}}}
 YAML
 }
+
+# note_port_forwards: makes clean_up end the port-forwards that later commands leave in the background.
+note_port_forwards() {
+	kubectl() {
+		if [ "$1" = port-forward ]; then
+			echo $BASHPID >>background-pids
+			exec kubectl "$@" 2>>forward.log
+		fi
+		command kubectl "$@"
+	}
+}
+
+# start_traefik PORT: installs the Gateway API from the directory $GATEWAY_API, and runs Traefik for this namespace's Gateways.
+start_traefik() {
+	kubectl apply --server-side -f "$GATEWAY_API/config/crd/standard"
+	kubectl wait crd --all --for=condition=Established
+	kubectl apply -f - <<<'{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: traefik}, spec: {controllerName: traefik.io/gateway-controller}}'
+	traefik --global.checkNewVersion=false --global.sendAnonymousUsage=false --entryPoints.kafka.address="127.0.0.1:$1" \
+		--providers.kubernetesGateway.namespaces="$NAMESPACE" >traefik.log 2>&1 &
+	echo $! >>background-pids
+}
+
+# resolve_names_to_loopback: writes the hosts file for with_names, in place of a wildcard DNS record.
+resolve_names_to_loopback() { field '.status.external.bootstrap} {.status.external.members.*' | sed 's/:[0-9]*//g; s/^/127.0.0.1 /' >hosts; }
+with_names() { unshare --mount bash -ec 'mount --bind hosts /etc/hosts; "$@"' bash "$@"; }
 
 # Faults
 
@@ -264,6 +291,21 @@ want_still_hung() { grep -q '^State:.*stopped' "/proc/$HUNG_PID/status"; }
 want_login() { prints on quorum get flags/checkout --command-config "$1.properties"; }
 want_no_login() { quorum get flags/checkout --command-config "$1.properties" --timeout 5s 2>&1 | grep -i 'authentication'; }
 want_no_backup() { prints '' histories; }
+
+# want_local_ports: each of the quorum's external addresses accepts a connection.
+want_local_ports() {
+	local address
+	for address in $(field '.status.external.bootstrap} {.status.external.members.*'); do : <"/dev/tcp/${address/://}" || return; done
+}
+
+# want_kcat ADDRESS: kcat writes a record with the copied files, and reads it back, alone and in a group.
+want_kcat() {
+	local kcat=(timeout 60 kcat -F librdkafka.properties -X ssl.ca.location=ca.crt -b "$1") record=kcat=$RANDOM
+	"${kcat[@]}" -t __cluster_metadata -P -K = <<<"$record"
+	"${kcat[@]}" -t __cluster_metadata -C -e -f '%k=%s\n' >read
+	"${kcat[@]}" -G "$record" -X auto.offset.reset=earliest -e -f '%k=%s\n' __cluster_metadata >>read
+	prints 2 grep -cx "$record" read
+}
 
 count_released() { volumes orders Released | wc -l; }
 want_released_volumes() { eventually prints "$1" count_released; }
