@@ -42,7 +42,16 @@ type library struct {
 	neverFails bool // it retries a write for longer than any pause, so a failed write fails the test
 }
 
-// libraries returns every library with its default timeouts, and Java also with those of a user's Secret.
+// shorterBackoffs change the one default to which docs/restarts.md attributes a library's pauses.
+var shorterBackoffs = map[string]string{
+	"franz-go": "MetadataMinAge=100ms",
+	"sarama":   "Consumer.Retry.Backoff=100ms",
+	"kafka-go": "Transport.MetadataTTL=500ms",
+	"kafkajs":  "maxWaitTimeInMs=500",
+}
+
+// libraries returns every library with its default timeouts, Java also with those of a user's
+// Secret, and some also with a shorter back-off.
 func (c *clients) libraries(clientProperties string) ([]library, error) {
 	timeouts := "CLIENT_SETTINGS="
 	for line := range strings.Lines(clientProperties) {
@@ -64,7 +73,7 @@ func (c *clients) libraries(clientProperties string) ([]library, error) {
 		return []string{"env", "PYTHONPATH=" + packages, os.Getenv("CLIENTS_PYTHON"), "hack/interop/clients/audit.py", name}
 	}
 	const goClients, nodeClients = "dist/demo/clients", "hack/interop/clients/audit.js"
-	return []library{
+	all := []library{
 		java("Java", "CLIENT_SETTINGS=", 3),
 		java("Java with client.properties", timeouts, 1),
 		java("Java with client.properties and a JVM cache of 1 s", timeouts, 1, "-Djava.security.properties="+shortCache),
@@ -77,7 +86,17 @@ func (c *clients) libraries(clientProperties string) ([]library, error) {
 		{name: "aiokafka", command: python("aiokafka", "")},
 		{name: "kafka-python 2", command: python("kafka-python", os.Getenv("KAFKA_PYTHON_2"))},
 		{name: "kafka-python 3", command: python("kafka-python", "")},
-	}, nil
+	}
+
+	for _, l := range all {
+		if setting, has := shorterBackoffs[l.name]; has {
+			l.name += " with " + setting
+			l.command = slices.Concat([]string{"env", "CLIENT_SETTINGS=" + setting}, l.command)
+			l.copies = 1
+			all = append(all, l)
+		}
+	}
+	return all, nil
 }
 
 func (c *clients) startLibraries(ctx context.Context) (string, error) {
