@@ -115,6 +115,38 @@ func introduceAs(m *testMember, software string, correlationIDs ...int32) *kafka
 	return k
 }
 
+func TestOnlyLibrdkafkaSeesAStoppedVoterAndOnlyForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		leader := c.leader()
+		others := c.others(leader)
+		voter, follower, observer, lastObserver := others[0], others[1], others[2], others[3]
+		expectBrokers := func(software string, want int) {
+			t.Helper()
+			for _, m := range []*testMember{leader, follower} {
+				var got kmsg.MetadataResponse
+				if !introduceAs(m, software, 1).send(&kmsg.MetadataRequest{}, &got) || len(got.Brokers) != want {
+					t.Fatalf("%s gets the brokers %+v, want %d", software, got.Brokers, want)
+				}
+				if inSync := got.Topics[0].Partitions[0].ISR; len(inSync) != 2 {
+					t.Errorf("%s gets the ISR %v, want the two running voters", software, inSync)
+				}
+			}
+		}
+
+		c.killMember(voter)
+		c.killMember(observer)
+		time.Sleep(restartGrace / 2)
+		expectBrokers("sarama", 3)
+		expectBrokers("librdkafka", 4)
+		expectBrokers("confluent-kafka-python", 4)
+
+		c.killMember(lastObserver) // a change of the member table does not extend the time
+		time.Sleep(restartGrace/2 + 10*time.Second)
+		expectBrokers("librdkafka", 2)
+	})
+}
+
 func TestFirstOffsetFetchOfLibrdkafkaIsForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)

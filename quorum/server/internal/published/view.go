@@ -26,6 +26,7 @@ type View struct {
 	Groups     replica.GroupStatus
 	Readers    map[raft.NodeID]int32 // on the leader: how many consumers each other member last reported
 	Table      *wire.MemberTable
+	Omitted    []OmittedVoter // views share the slice, so never modify it
 	Integrity  replica.Integrity
 	DataBytes  int64 // size of the newest snapshot plus the log after it, which DataLimit limits
 	DataLimit  int64
