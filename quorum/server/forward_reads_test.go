@@ -189,7 +189,7 @@ func TestRepeatedListOffsetsIgnoresAnOldEpoch(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		request := offsetRequest(wire.TimestampLatest, false)
 		epoch := &request.Topics[0].Partitions[0].CurrentLeaderEpoch
-		*epoch = int32(c.status(c.leader()).Epoch)
+		*epoch = c.status(c.leader()).Epoch
 
 		former, _ := c.handOffAndSettle()
 		k := monitorAt(former)
@@ -460,9 +460,11 @@ func TestWithoutALeaderARepeatedReadWaitsAndThenClosesTheConnection(t *testing.T
 
 		k := monitorAt(former)
 		k.expect(readRequest(wire.ListOffsets), raft.NotLeaderOrFollower)
-		time.AfterFunc(leaderlessPause/2, func() { c.killMember(former) })
-		k.expect(readRequest(wire.ListOffsets), connectionClosed)
-		time.Sleep(time.Second)
+		var asking sync.WaitGroup
+		asking.Go(func() { k.expect(readRequest(wire.ListOffsets), connectionClosed) })
+		time.Sleep(leaderlessPause / 2)
+		c.killMember(former) // while the request waits
+		asking.Wait()
 	})
 }
 
