@@ -21,6 +21,7 @@
 // While a PVC is in doubt (doubt.go), they change no PVC, and create no Pod on that one. While the
 // cluster's identity is in doubt (conflict.go), they stop. A missing Pod that cannot get the revision
 // in the spec gets a working one (revisions.go), and a quota that has caused that holds the update.
+// In an outage, a requested restart gives the spec to every voter that does not run (outage.go).
 //
 // # Rules
 //
@@ -90,7 +91,7 @@
 //
 // Reading order: observation.go, action.go, plan.go, findings.go, checks.go, waits.go, overdue.go,
 // members.go, revisions.go, quota.go, ages.go, stage.go, bootstrap.go, discard.go,
-// rollout.go, waves.go, gates.go, rivals.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, leaderless.go, tried.go, remedy.go,
+// rollout.go, waves.go, gates.go, rivals.go, tally.go, handoff.go, budget.go, drain.go, update.go, trial.go, revert.go, memory.go, repair.go, outage.go, leaderless.go, tried.go, remedy.go,
 // observers.go, voters*.go, replace.go, nodes.go, recovery.go, forecast.go.
 //
 // This package is not a public API: it may change with any release.

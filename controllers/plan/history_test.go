@@ -72,6 +72,12 @@ func TestHistoryInWhichTheLeadersPodIsGoneBeforeAHandoff(t *testing.T) {
 	}
 }
 
+func TestHistoryInWhichTheVoterSetIsUnknownWhileAVoterWaitsForANode(t *testing.T) {
+	if _, failure := play(209, environmentOf(209), Next); failure != "" {
+		t.Error(failure)
+	}
+}
+
 // Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
 // with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {

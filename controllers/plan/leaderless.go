@@ -22,7 +22,8 @@ const (
 	electionWaitFetchTimeouts = 3
 )
 
-// Leaderless is what the operator remembers while a quorum has no leader. It is zero while there is one.
+// Leaderless is what the operator remembers while a quorum has no leader. It is zero while
+// there is one, and in a hibernation.
 type Leaderless struct {
 	Since time.Time // when the operator first saw no sign of a leader
 	// EarlierRestart is rollout.restartedAt as it was then, or Since if it was not set. It is zero if an old CRD has dropped it.
@@ -34,7 +35,7 @@ type Leaderless struct {
 
 // advance returns the state after an observation.
 func (l Leaderless) advance(o Observation) Leaderless {
-	if leaderEvident(o) {
+	if leaderEvident(o) || o.hibernates() {
 		return Leaderless{}
 	}
 	if !sameUpdate(o) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
@@ -115,10 +117,16 @@ func (m *model) knownRevisions(c *modelClaim) []string {
 // checkUntriedRevision requires that at most one voter gets a revision that has run on no voter,
 // while a known revision has run and is admitted. Nor may a voter get such a revision once the spec
 // has left it, unless all others would break its address. A Pod that has had no node for a minute does not count.
+// A restart that is requested in an outage lifts the rule.
 func (m *model) checkUntriedRevision(a CreateMemberPod) {
+	if m.opaque != nil {
+		m.checkBadRevisionSpreads(a)
+		return
+	}
+
 	c := m.claims[a.Claim]
 	votes := c != nil && slices.Contains(m.voters(), entry{id: a.NodeID, dir: c.dir})
-	if !votes || m.hasRun[a.Revision] {
+	if !votes || m.hasRun[a.Revision] || (a.Revision == m.revision && m.restartIsOrdered()) {
 		return
 	}
 
@@ -130,7 +138,7 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 		return other != c && other.NodeID < v1alpha1.FirstObserverID && m.pods[other.NodeID] == nil && m.owesPod(other)
 	})
 	for _, known := range m.knownRevisions(c) {
-		if !m.hasRun[known] || !m.admits(known) || (isLostAlone && m.aVoterCannotPull(known)) {
+		if !m.hasRun[known] || !m.admits(known) || (isLostAlone && m.aVoterCannotStart(known)) {
 			continue
 		}
 
@@ -142,11 +150,14 @@ func (m *model) checkUntriedRevision(a CreateMemberPod) {
 	}
 }
 
-// aVoterCannotPull reports whether a revision is seen not to work. After its image has returned, the
+// aVoterCannotStart reports whether a revision is seen not to work. After its image has returned, the
 // operator cannot know better until the kubelet has retried.
-func (m *model) aVoterCannotPull(revision string) bool {
+func (m *model) aVoterCannotStart(revision string) bool {
 	return slices.ContainsFunc(m.voters(), func(e entry) bool {
 		p := m.pods[e.id]
-		return p != nil && p.Revision == revision && p.Problem == "ImagePullBackOff"
+		if p == nil || p.Revision != revision {
+			return false
+		}
+		return p.Problem == "ImagePullBackOff" || (p.Phase == corev1.PodPending && m.now.Sub(p.Created) >= problemGrace)
 	})
 }

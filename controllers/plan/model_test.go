@@ -96,6 +96,8 @@ type model struct {
 	hasRun    map[string]bool // revisions that have run on a voter
 	restarts  map[int32]int   // how often the operator has stopped each member while it ran
 
+	opaque *opaqueFaults // nil in the histories that draw none
+
 	status   modelStatus
 	conclude func(Observation, Step, Outcome) Finding // Conclude, or Conclude with a bug
 	muted    func(id int32) bool                      // the member replicates, but does not respond to the operator; may be nil
@@ -140,6 +142,8 @@ type modelPod struct {
 	wasReady bool
 	crashed  time.Time // when its process last exited
 	readOnly bool      // its mount of the volume is read-only
+	// keepsCrashing is true if its process exits some time after each start.
+	keepsCrashing bool
 	// staleUntil is the time until which its readiness does not change, because its kubelet has stopped.
 	staleUntil time.Time
 	// rejectedBy is the quota that has rejected the revision in OverQuota.
@@ -201,6 +205,7 @@ func (m *model) observe() Observation {
 		}
 	}
 	m.observeNeeds(&o)
+	m.opaque.observePlacement(&o)
 	o = ScreenClaims(o)
 	o.View = m.view()
 	o.Request, o.RecoverPods = m.request, slices.Clone(m.recoverPods)
@@ -387,6 +392,7 @@ func (m *model) kubelet() {
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case c.PinnedTo.Excluded && p.Revision == m.revision:
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
+		case m.opaque.disturbs(p, m.now):
 		case p.Node == "":
 			p.Node, p.Problem = "n", ""
 		case m.bad[p.Revision] || m.noImage[id] || (m.imageGone[p.Revision] && p.Phase == corev1.PodPending):

@@ -106,9 +106,13 @@ func (o Observation) starting(p *Pod) bool {
 // member. A corrected spec is a new revision, which has broken no member yet. A Pod that already has the
 // wanted revision does not spread it, and may need only a new mount of its volume.
 func mayReplaceBroken(o Observation, next member) bool {
-	spreadsFailure := o.onOldRevision(next.pod) && revisionFailsElsewhere(o, next)
 	staysOutdated := o.keepsItsAddress(next) && !o.olderThanRestart(next.pod)
-	if !revisionStored(o) || spreadsFailure || staysOutdated {
+	switch {
+	case !revisionStored(o), staysOutdated:
+		return false
+	case restartOverrides(o, next):
+		return true
+	case o.onOldRevision(next.pod) && revisionFailsElsewhere(o, next):
 		return false
 	}
 	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) && !o.overQuota(m) })
@@ -138,6 +142,14 @@ func noQuorum(o Observation) (Step, bool) {
 	if lost := majorityLost(o); lost.Reason != "" {
 		return refused(lost)
 	}
+
+	s, ok := explainNoQuorum(o, refusal)
+	s.Remedy = cmp.Or(s.Remedy, wayOut(o))
+	return s, ok
+}
+
+// explainNoQuorum names the cause of an outage. refusal is what gateLeader reports.
+func explainNoQuorum(o Observation, refusal Finding) (Step, bool) {
 	able := 0
 	vs := voterSet(o)
 	for _, m := range vs {
@@ -149,7 +161,7 @@ func noQuorum(o Observation) (Step, bool) {
 	if able < need {
 		tooFew := fmt.Sprintf("%d of %d voters run and can append, %d needed", able, len(vs), need)
 		if broken := firstBrokenVoter(o); broken.Cause() == Present {
-			return stallFor(broken.Subject, broken.Reason, "%s: %s%s", tooFew, broken.Message, adviseWantedRevision(o))
+			return stallFor(broken.Subject, broken.Reason, "%s: %s", tooFew, broken.Message)
 		}
 		if o.Revision.Invalid != "" {
 			return invalidTemplate(o)

@@ -192,9 +192,7 @@ func (o Observation) suspectRevision(m member) Finding {
 		return Finding{}
 	}
 	revision := m.pod.Revision
-	proven := serves(o, revision) || !o.outdated(m.pod) && slices.ContainsFunc(voterSet(o), func(other member) bool {
-		return other.pod != nil && other.pod.Running && !o.outdated(other.pod)
-	})
+	proven := serves(o, revision) || (!o.outdated(m.pod) && revisionProven(o))
 	why := "no other voter runs its revision"
 	switch {
 	case slices.ContainsFunc(o.Identity.Replacements, func(r Replacement) bool { return r.CorruptUnder == revision }):

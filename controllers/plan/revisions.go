@@ -2,40 +2,42 @@ package plan
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// This file chooses the revision of a member's new Pod. See ADR 9.
+// This file chooses the revision of a member's new Pod. It begins with that choice, and goes on with
+// the evidence against a revision, the older revisions, what proves a revision, and the rejections
+// by the API server. See ADR 9.
 
-// revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
-// or "" while it is being stored. If it cannot be rendered or stored, see workingRevisions. A member
-// that would lose its node or its address with it gets revisionToKeep.
-//
-// If the wanted revision has not run successfully yet, the member gets an older revision that a voter
-// still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to a spec
-// that has already broken the first. A voter gets an older one even if no voter runs. When several Pods
-// are missing, only the first tries an unproven revision; tried is true for the others.
+// revisionForNewPod returns the revision for a member's new Pod, or "" while the wanted one is being
+// stored. The member gets an older revision while the wanted one fails elsewhere. Otherwise a node
+// drain could move a second voter to a spec that has already broken the first. When several Pods are
+// missing, only the first tries an unproven revision; tried is true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
 	if last := revisionToKeep(o, m); last != "" {
 		return last
 	}
+
 	wanted, fallback := o.Revision.Name, cmp.Or(servingRevisions(o)...)
-	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the fallback has
-	// the same requirements, another observer that is unschedulable is no reason to use it.
+	// The missing Pod may have been the only evidence that the wanted revision can be scheduled. If the
+	// fallback has the same requirements, another observer that is unschedulable is no reason to use it.
 	if m.observer && slices.Contains(o.Revision.SameQuota, fallback) {
 		o.Revision.PlacedAlike = true
 	}
-	hasRun := serves(o, wanted) || (m.observer && runs(o)) // observers may have another template than voters
+
 	switch {
 	case revisionUnavailable(o) && len(workingRevisions(o, m)) > 0:
 		return workingRevisions(o, m)[0]
 	case !revisionStored(o):
 		return ""
-	case !revisionFailsElsewhere(o, m) && (!tried || hasRun):
+	case restartOverrides(o, m):
+		return wanted
+	case !revisionFailsElsewhere(o, m) && (!tried || wantedProvenFor(o, m)):
 		return wanted
 	case m.observer: // on a revision that no voter runs, the rollout would restart it again and again
 		return cmp.Or(fallback, wanted)
@@ -55,15 +57,26 @@ func revisionUnavailable(o Observation) bool {
 	return o.Revision.Invalid != "" || (!revisionStored(o) && (nameTaken || o.keepsFailing()))
 }
 
-// revisionFailsElsewhere reports whether a member other than next has the wanted revision and is not running. That
-// suggests that member next would fail with this revision too.
+// revisionFailsElsewhere reports whether a member other than next has the wanted revision and does not run
+// steadily. That suggests that member next would fail with this revision too.
 func revisionFailsElsewhere(o Observation, next member) bool {
-	return slices.ContainsFunc(members(o), func(m member) bool { return o.predictsFailure(m, next) })
+	_, found := failingMember(o, next)
+	return found
+}
+
+// failingMember returns the first member that suggests so.
+func failingMember(o Observation, next member) (member, bool) {
+	for _, m := range members(o) {
+		if o.predictsFailure(m, next) {
+			return m, true
+		}
+	}
+	return member{}, false
 }
 
 // predictsFailure reports whether m fails with the wanted revision in a way that next may share.
 func (o Observation) predictsFailure(m, next member) bool {
-	if m.id == next.id || m.pod == nil || m.pod.Running {
+	if m.id == next.id || m.pod == nil || (m.pod.Running && o.steady(m.pod)) {
 		return false
 	}
 	// A later change of the observers' settings does not correct what has broken a voter.
@@ -76,7 +89,7 @@ func (o Observation) predictsFailure(m, next member) bool {
 	case o.unschedulableAnyway(m.pod):
 		// Voters that are lost together wait for nodes together, and m is the one that tries the revision.
 		// A voter that gets no node must not hold back a repair for long.
-		return alike && !wantedHasWorked(o) && o.Now.Sub(m.pod.Created) < problemGrace
+		return alike && !o.knownJoiner(m) && !wantedHasWorked(o) && o.Now.Sub(m.pod.Created) < problemGrace
 	case m.observer && o.unreachable(m.pod):
 		return false
 	case withoutVote && m.pod.ErrorCode == foreignData: // it has bound another cluster's volume
@@ -89,6 +102,13 @@ func (o Observation) predictsFailure(m, next member) bool {
 		return !o.unplacedObserver(m) && !revisionProven(o)
 	}
 	return true
+}
+
+// knownJoiner is like joins, but also holds while a single voter restarts, so that none reports the
+// voter set. The status knows that set only if it has recorded a leader.
+func (o Observation) knownJoiner(m member) bool {
+	voters := voterSet(o)
+	return o.joins(m) || (len(voters) == 1 && m.id != voters[0].id && o.Memory.Epoch > 0)
 }
 
 // revisionForSecondVoter returns the revision for a voter that must not try the wanted one, because
@@ -160,24 +180,61 @@ func seemsBroken(o Observation, m member, revision string) bool {
 		case p == nil || p.Revision != revision:
 		case p.keepsRunning() || o.starting(p):
 			return false
-		case p.failsOnItsRevision():
+		case o.failsOnItsRevision(p):
 			fails = true
 		}
 	}
 	return fails
 }
 
-// failsOnItsRevision reports whether a Pod cannot start for a cause that points to its image or
-// settings, rather than to its node or disk.
-func (p *Pod) failsOnItsRevision() bool {
-	if p == nil || p.Running {
-		return false
-	}
-
-	// A member that crashes once or twice usually runs again. The kubelet takes half a minute for three restarts.
+// failsOnItsRevision reports whether a Pod cannot start for a cause that may be its image or settings.
+// That includes a Pod that stays pending, because its node pool or a Secret may be gone.
+//
+// Add no further symptom without a user's report. outage.go has the way out for all others.
+func (o Observation) failsOnItsRevision(p *Pod) bool {
+	// A member that crashes once or twice usually runs again. The kubelet takes half a minute for
+	// three restarts.
 	const restartsMin = 3
 	keepsCrashing := p.Problem == "CrashLoopBackOff" && p.Restarts >= restartsMin
-	return isImageProblem(p.Problem) || (keepsCrashing && (p.ErrorCode == "" || p.ErrorCode == "CONFIG_INVALID"))
+	diskMayBeFine := p.ErrorCode == "" || p.ErrorCode == "CONFIG_INVALID"
+	staysPending := p.Phase == corev1.PodPending && o.Now.Sub(p.Created) >= problemGrace
+	return !p.Running && (isImageProblem(p.Problem) || staysPending || (keepsCrashing && diskMayBeFine))
+}
+
+// provesRevision reports whether a Pod shows that its revision works. It is the only such test.
+// It ignores readiness, because no member is ready during an election.
+func (o Observation) provesRevision(p *Pod) bool { return p.keepsRunning() && o.steady(p) }
+
+// steady reports whether a member's container has never restarted, or has run for long enough since.
+func (o Observation) steady(p *Pod) bool { return p.Restarts == 0 || o.uptime(p) >= p.steadyAfter() }
+
+// steadyAfter is how long a container that has restarted must run. It doubles with each restart.
+func (p *Pod) steadyAfter() time.Duration {
+	const first, most = 20 * time.Second, 5 * time.Minute
+	return min(first<<min(p.Restarts-1, 10), most)
+}
+
+// serves reports whether a voter proves the given revision.
+func serves(o Observation, revision string) bool {
+	return o.provenAmong(voterSet(o), revision)
+}
+
+// wantedProvenFor reports whether the wanted revision is proven for a member. Observers may have
+// another template than voters, so they prove nothing for those.
+func wantedProvenFor(o Observation, m member) bool {
+	return serves(o, o.Revision.Name) || (m.observer && o.provenAmong(members(o), o.Revision.Name))
+}
+
+func (o Observation) provenAmong(among []member, revision string) bool {
+	return slices.ContainsFunc(among, func(m member) bool {
+		return m.pod != nil && m.pod.Revision == revision && o.provesRevision(m.pod)
+	})
+}
+
+// revisionProven reports whether a voter that is up to date proves its revision. Unlike serves, it
+// accepts other settings for the observers, and rejects a Pod that predates a requested restart.
+func revisionProven(o Observation) bool {
+	return slices.ContainsFunc(voterSet(o), func(m member) bool { return o.provesRevision(m.pod) && !o.outdated(m.pod) })
 }
 
 // wantedHasWorked reports whether a voter runs the wanted revision, or it is the stable one, or led
@@ -185,39 +242,6 @@ func (p *Pod) failsOnItsRevision() bool {
 func wantedHasWorked(o Observation) bool {
 	wanted := o.Revision.Name
 	return serves(o, wanted) || o.wantedForVoters(o.Memory.Update.StableRevision) || o.Memory.HibernatedRevision == wanted
-}
-
-// serves reports whether any voter runs the given revision. It ignores readiness, because no member is
-// ready during an election.
-func serves(o Observation, revision string) bool {
-	return slices.ContainsFunc(voterSet(o), func(m member) bool {
-		return m.pod.keepsRunning() && m.pod.Revision == revision
-	})
-}
-
-// runs reports whether any member runs the wanted revision.
-func runs(o Observation) bool {
-	return slices.ContainsFunc(members(o), func(m member) bool {
-		return m.pod.keepsRunning() && m.pod.Revision == o.Revision.Name
-	})
-}
-
-// revisionProven reports whether a voter already runs the wanted revision.
-func revisionProven(o Observation) bool {
-	return slices.ContainsFunc(voterSet(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
-}
-
-// adviseWantedRevision continues the message about a voter that fails with the wanted revision. If
-// another cannot start with an older one, only a user can tell whether the wanted one repairs that.
-func adviseWantedRevision(o Observation) string {
-	for _, m := range voterSet(o) {
-		keptBack := m.pod.failsOnItsRevision() && o.onOldRevision(m.pod) && revisionFailsElsewhere(o, m)
-		if keptBack && revisionForNewPod(o, m, false) == o.Revision.Name {
-			return fmt.Sprintf(". Pod %s cannot start with an older revision. If the current spec repairs that, run: %s",
-				m.pod.Name, o.deletePodCommand(m))
-		}
-	}
-	return ""
 }
 
 // fallbackDelay is how long requests must have failed before a cause that often passes by itself

@@ -118,10 +118,15 @@ func TestRevisionsOfVotersThatAreLostTogether(t *testing.T) {
 			o:    build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), withRevision(old, 1), waiting("ImagePullBackOff", 0, 1), noPod(2), noView),
 			want: []string{wanted},
 		},
-		"another voter on the stable revision has no node": {
+		"another voter on the stable revision has only just begun to wait for a node": {
 			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0),
-				withRevision(old, 1), waiting("Unschedulable", 1), noPod(2), noView),
+				withRevision(old, 1), noNodeFor(time.Second, 1), noPod(2), noView),
 			want: []string{old},
+		},
+		"it has waited for a minute": {
+			o: build(3, 0, twoBadCommits, stable(old), withRevision(wanted, 0), waiting("ImagePullBackOff", 0),
+				withRevision(old, 1), noNodeFor(problemGrace, 1), noPod(2), noView),
+			want: []string{wanted},
 		},
 		"the update has broken an observer": {
 			o:    build(3, 1, twoBadCommits, stable(old), withRevision(wanted, 1000), waiting("ImagePullBackOff", 1000), noPod(0, 1, 2), noView),
@@ -262,15 +267,13 @@ func TestARepairReachesTheOtherVotersAlthoughTheFirstCannotStart(t *testing.T) {
 	m.want.Namespace = "shop"
 	clear(m.pods)
 
-	for _, id := range []int32{1, 2} {
-		m.run(200)
-		if advice := "run: kubectl delete pod -n shop " + m.pods[id].Name; !strings.Contains(m.status.Message, advice) {
-			t.Fatalf("the status is %q, want the advice %q\n%s", m.status.Message, advice, m)
-		}
-		delete(m.pods, id)
+	m.run(200)
+	if advice := "run: kubectl quorum restart -n shop orders"; !strings.HasSuffix(m.status.Remedy, advice) {
+		t.Fatalf("the remedy is %q, want the advice %q\n%s", m.status.Remedy, advice, m)
 	}
 
-	m.run(200)
+	m.want.RestartedAt = m.now
+	m.run(20)
 	if m.leader < 0 {
 		t.Errorf("there is no leader; the status is %q\n%s", m.status.Message, m)
 	}
@@ -366,5 +369,49 @@ func TestTheStatusSaysWhenLostPodsAreNotRecreated(t *testing.T) {
 		if !strings.Contains(got, c.want) || (c.want == "" && strings.Contains(got, PodsNotRecreated)) {
 			t.Errorf("%s: the message is %q, want the warning %q", name, got, c.want)
 		}
+	}
+}
+
+func TestACrashLoopIsNoProofOfARevision(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	m.want.MinReady = 10 * time.Second
+	m.settle(300)
+	m.opaque = newOpaqueFaults()
+	m.revision = "too little memory"
+	m.opaque.revisions[m.revision] = crashLoop
+	m.run(20)
+
+	m.noRoom = map[int32]bool{1: true}
+	m.kill(1)
+	m.run(600)
+	if got := m.pods[1].Revision; got != "r1" || m.pods[2].Restarts < 4 {
+		t.Errorf("voter 1 has revision %s after %d crashes of voter 2, want r1\n%s", got, m.pods[2].Restarts, m)
+	}
+}
+
+func TestAnUpdateBesideMembersThatWaitForNodesRestartsEachOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		voters, wantVoters, wantObservers int32
+	}{
+		"three voters grow":               {voters: 3, wantVoters: 5},
+		"a single voter grows":            {voters: 1, wantVoters: 3},
+		"a single voter gets an observer": {voters: 1, wantVoters: 1, wantObservers: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newModel(c.voters, 0, t.Fatalf)
+			m.settle(300)
+			m.opaque = newOpaqueFaults()
+			m.noRoom = map[int32]bool{c.voters: true, c.voters + 1: true, 1000: true}
+			m.want.Voters, m.want.Observers = c.wantVoters, c.wantObservers
+			m.revision = "r2"
+			clear(m.podsCreated)
+			m.run(200)
+
+			for id, p := range m.pods {
+				if got := m.podsCreated[id]; got > 2 || (id < c.voters && (got != 1 || p.Revision != "r2")) {
+					t.Errorf("member %d has got %d Pods, the last with revision %s", id, got, p.Revision)
+				}
+			}
+		})
 	}
 }

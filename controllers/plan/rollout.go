@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -127,13 +128,11 @@ func nothingRestarted(o Observation) bool {
 	return (o.Memory.NeverReady || o.Memory.Ready) && !crashed
 }
 
-// revisionSuspect reports a member whose failure keeps the wanted revision from voter next. While one is not
-// running, revisionForNewPod would give next its old revision again, and the rollout would restart it forever.
+// revisionSuspect reports a member whose failure keeps the wanted revision from member next. While there is
+// one, revisionForNewPod would give next its old revision again, and the rollout would restart it forever.
 func revisionSuspect(o Observation, next member) Finding {
-	for _, m := range members(o) {
-		if o.onOldRevision(next.pod) && o.predictsFailure(m, next) {
-			return settled(o, m)
-		}
+	if m, fails := failingMember(o, next); fails && o.onOldRevision(next.pod) {
+		return cmp.Or(gateSteady(o, m.pod, "the next member is restarted"), settled(o, m))
 	}
 	return crashLooping(o, next)
 }
@@ -155,23 +154,19 @@ func crashLooping(o Observation, next member) Finding {
 	return Finding{}
 }
 
-// gateSteady requires that the Pod's container has never restarted, or has run for long enough since
-// its last restart. The required time doubles with each restart. The argument "then" describes the
-// step that is waiting, for the message.
+// gateSteady requires that a container that has restarted runs steadily. The argument "then"
+// describes the step that is waiting, for the message.
 func gateSteady(o Observation, p *Pod, then string) Finding {
-	const first, most = 20 * time.Second, 5 * time.Minute
-	if p == nil || p.Restarts == 0 {
+	if p == nil || o.steady(p) {
 		return Finding{}
 	}
-	need := min(first<<min(p.Restarts-1, 10), most)
-	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
-		return Finding{
-			Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Stalled: p.Restarts >= 3, Again: need - up,
-			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s, at %s", p.Name, p.Restarts,
-				parenthesis(p.Detail), then, need, clock(p.Started.Add(need))),
-		}
+
+	need := p.steadyAfter()
+	return Finding{
+		Reason: v1alpha1.ReasonSettling, Ends: EndsAtDeadline, Stalled: p.Restarts >= 3, Again: need - o.uptime(p),
+		Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s, at %s", p.Name, p.Restarts,
+			parenthesis(p.Detail), then, need, clock(p.Started.Add(need))),
 	}
-	return Finding{}
 }
 
 // canaryDue reports whether an observer should be restarted before any voter, so that a bad image

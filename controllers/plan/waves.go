@@ -24,7 +24,7 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 	if m.observer && waveHasRoom(o, others) {
 		others = slices.DeleteFunc(others, func(m member) bool { return m.observer && !o.failsToReturn(m) })
 	}
-	if r := cmp.Or(gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)); r.Reason != "" {
+	if r := cmp.Or(gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), revisionSuspect(o, m)); r.Reason != "" {
 		return refused(r)
 	}
 	// If the PDB allows no eviction because other members are down, delete the Pod instead. That is safe, because a drain cannot

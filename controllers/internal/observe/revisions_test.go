@@ -109,6 +109,30 @@ func TestPlacedAlike(t *testing.T) {
 	}
 }
 
+func TestASingleVoterStaysPlacedAlikeWhileItsPodIsReplaced(t *testing.T) {
+	s := &scope{Snapshot: Snapshot{Quorum: &v1alpha1.MetadataQuorum{}}}
+	for name, size := range map[string]string{"moved": "small", "alike": "large", "wanted": "large"} {
+		content := fmt.Appendf(nil, `{"image":%q,"properties":"p","voter":{"spec":{"nodeSelector":{"size":%q}}}}`, name, size)
+		s.Revisions = append(s.Revisions, appsv1.ControllerRevision{
+			ObjectMeta: metav1.ObjectMeta{Name: name}, Data: runtime.RawExtension{Raw: content},
+		})
+	}
+	s.Obs.Revision.Name = "wanted"
+	s.Obs.Claims = []plan.Claim{{Name: "c0"}}
+	s.Obs.Memory.Voters = []int32{0}
+
+	for last, want := range map[string]bool{"moved": false, "alike": true} {
+		s.Obs.Memory.PodRevisions = map[string]string{"c0": last}
+		for _, pods := range [][]plan.Pod{{{Revision: last, Node: "n0"}}, nil} {
+			s.Obs.Pods = pods
+			comparePlacement(t.Context(), s)
+			if got := s.Obs.Revision.VotersPlacedAlike; got != want {
+				t.Errorf("with %d Pods of revision %s: got %t, want %t", len(pods), last, got, want)
+			}
+		}
+	}
+}
+
 func TestLargeRevisionIsReadWhenNeeded(t *testing.T) {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "q"}}
 	mq.Spec.PodTemplate = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"metadata":{"annotations":{"a":%q}}}`, strings.Repeat("x", 60_000))}
