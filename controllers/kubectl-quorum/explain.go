@@ -81,6 +81,7 @@ type explanation struct {
 	Reported string   `json:"reported,omitempty"` // the operator's last reported status, if it differs from Reason
 
 	namespace string
+	remedy    string // the end of Message in an outage
 }
 
 // reconciler returns the operator's reconciler, with the plugin's access to the cluster and the members.
@@ -116,7 +117,18 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 		e.Gate = gate.Reason + ": " + gate.Message
 	}
 	e.compareWith(mq)
+	e.addRemedy(step.Remedy)
 	return e, nil
+}
+
+// addRemedy ends the message with what the operator or the user can do about an outage, as the
+// condition Ready does.
+func (e *explanation) addRemedy(remedy string) {
+	if remedy == "" || e.Refused || strings.Contains(e.Message, remedy) {
+		return
+	}
+	e.remedy = remedy
+	e.Message += ". " + remedy
 }
 
 // compareWith adds the status that the operator has reported. Only that status can show that an action
@@ -149,7 +161,11 @@ func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 }
 
 func (e *explanation) show(w io.Writer) error {
-	fmt.Fprintf(w, "%s: %s\n  %s\n", e.Name, e.Reason, e.Message)
+	fmt.Fprintf(w, "%s: %s\n  %s\n", e.Name, e.Reason, strings.TrimSuffix(e.Message, ". "+e.remedy))
+	if e.remedy != "" {
+		fmt.Fprintf(w, "\n%s\n", e.remedy)
+	}
+
 	switch {
 	case len(e.Next) > 0:
 		if e.Refused {
@@ -160,6 +176,7 @@ func (e *explanation) show(w io.Writer) error {
 		for _, a := range e.Next {
 			fmt.Fprintf(w, "  %s\n", a)
 		}
+	case e.remedy != "":
 	case e.Reason == v1alpha1.ReasonPaused:
 		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: %s\n",
 			shellquote.Command(`kubectl patch mq -n %s %s --type merge -p '{"spec":{"paused":false}}'`, e.namespace, e.Name))

@@ -41,6 +41,21 @@ func TestExplainTellsHowToEndAPause(t *testing.T) {
 	}
 }
 
+func TestExplainNamesTheWayOutOfAnOutage(t *testing.T) {
+	const remedy = "To request a restart, run: kubectl quorum restart -n shop q"
+	e := &explanation{Name: "q", Reason: v1alpha1.ReasonNoLeader, Message: "0 of 3 voters run"}
+	e.addRemedy(remedy)
+	if !strings.HasSuffix(e.Message, remedy) {
+		t.Errorf("the message for -o json is %q, want it to end with the remedy", e.Message)
+	}
+
+	const want = "q: NoLeader\n  0 of 3 voters run\n\n" + remedy + "\n"
+	var out strings.Builder
+	if err := e.show(&out); err != nil || out.String() != want {
+		t.Errorf("%v\n%s\nwant\n%s", err, &out, want)
+	}
+}
+
 func TestExplainReportsAnOverdueWait(t *testing.T) {
 	for name, status := range map[string]v1alpha1.MetadataQuorumStatus{
 		"during the wait":         {WaitingSince: &metav1.Time{}},

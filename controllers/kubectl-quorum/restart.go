@@ -26,7 +26,10 @@ func newRestart(c *cluster) *cobra.Command {
 		Use:   "restart NAME",
 		Short: "Restart all members in a rolling update",
 		Long: `Request a rolling restart of all members, by setting spec.rollout.restartedAt. The operator restarts one member at a
-time, and the leader hands off first. The command does not wait for that, but prints the operator's first report.`,
+time, and the leader hands off first. The command does not wait for that, but prints the operator's first report.
+
+A restart also ends an outage that a change of the spec has caused or should repair. If the quorum has had no leader
+for a minute, every voter that does not run gets the current spec. So revert a bad change first.`,
 		Example: "  kubectl quorum restart orders",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
