@@ -391,7 +391,8 @@ type RolloutSpec struct {
 	// +optional
 	OnMemberFailure *OnMemberFailure `json:"onMemberFailure,omitempty"`
 	// RestartedAt triggers a rolling restart of all Pods that were created before this time. If the time
-	// is in the future, the restart begins then.
+	// is in the future, the restart begins then. If it is set after a minute without a leader, every voter
+	// that does not run gets the current spec, even if that fails on another member.
 	// +optional
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=string

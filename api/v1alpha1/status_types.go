@@ -459,7 +459,8 @@ type LeaderlessStatus struct {
 	// +optional
 	// +listType=atomic
 	HealthyRevisions []string `json:"healthyRevisions,omitempty"`
-	// Since is the time since which the operator has seen neither a confirmed leader nor a ready voter. It is absent while there is a leader.
+	// Since is the time since which the operator has seen neither a confirmed leader nor a ready voter. It is absent while there is a leader,
+	// and during a hibernation.
 	// +optional
 	Since *metav1.Time `json:"since,omitempty"`
 	// EarlierRestart is spec.rollout.restartedAt as it was when the leader was lost, or the time of that loss if it was not set.
