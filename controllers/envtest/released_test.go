@@ -34,6 +34,7 @@ const (
 	release0110 = "c0776bf6"
 	release0120 = "18336754"
 	release0130 = "e0e05608"
+	release0140 = "ebe47930"
 )
 
 // weekly marks the operators between the first and the previous release. Only make test-operators
@@ -237,6 +238,7 @@ var _ = Describe("A quorum that an earlier operator created", func() {
 		Entry("from 0.10.0", release0100, withBuild, slow, weekly),
 		Entry("from 0.11.0", release0110, withBuild, slow, weekly),
 		Entry("from 0.12.0", release0120, withBuild, slow, weekly),
-		Entry("from 0.13.0", release0130, withBuild, slow),
+		Entry("from 0.13.0", release0130, withBuild, slow, weekly),
+		Entry("from 0.14.0", release0140, withBuild, slow),
 	)
 })

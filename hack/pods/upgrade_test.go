@@ -38,6 +38,7 @@ var releases = []struct{ version, commit string }{
 	{version: "0.11.0", commit: "c0776bf6"},
 	{version: "0.12.0", commit: "18336754"},
 	{version: "0.13.0", commit: "e0e05608"},
+	{version: "0.14.0", commit: "ebe47930"},
 }
 
 // TestUpgrade takes the operator and a quorum from each earlier release to this one and back, while a client appends.

@@ -5,4 +5,4 @@ package version
 
 // Number is the only place where the version is written. hack/release/version reads it for the
 // Makefile and the release, and `make generate` copies it into the chart.
-const Number = "0.14.0"
+const Number = "0.15.0"
