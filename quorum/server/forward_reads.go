@@ -75,11 +75,12 @@ func (l *Loop) replyOrForward(r *request, response any, retry func(*Loop)) {
 		return
 	}
 
+	if !l.isRepeat(r) && !r.wouldNotRetry() {
+		l.recordRefusal(r)
+		r.reply(response)
+		return
+	}
 	if r.forwardUntil == 0 {
-		if isRepeat := l.recordRefusal(r); !isRepeat && !r.wouldNotRetry() {
-			r.reply(response)
-			return
-		}
 		r.forwardUntil = l.now().Add(forwardRetriesFor)
 	}
 
@@ -95,20 +96,23 @@ func (l *Loop) replyOrForward(r *request, response any, retry func(*Loop)) {
 	})
 }
 
-// recordRefusal reports whether the connection has already had an error for this kind of request.
-// An error counts only until the leader changes, so that a client which heeds errors follows each
-// change.
-func (l *Loop) recordRefusal(r *request) (isRepeat bool) {
-	current := transport.Leadership{Leader: l.replica.Leader(), Epoch: l.epoch}
-	if last, refused := r.conn.RefusedUnder[r.Key]; refused && last == current {
-		return true
-	}
+// isRepeat reports whether the connection has already had an error for this kind of request. An
+// error counts only until the leader changes, so that a client which heeds errors follows each
+// change. A request that is being forwarded stays a repeat.
+func (l *Loop) isRepeat(r *request) bool {
+	last, refused := r.conn.RefusedUnder[r.Key]
+	return r.forwardUntil != 0 || (refused && last == l.leadership())
+}
 
+func (l *Loop) recordRefusal(r *request) {
 	if r.conn.RefusedUnder == nil {
 		r.conn.RefusedUnder = map[int16]transport.Leadership{}
 	}
-	r.conn.RefusedUnder[r.Key] = current
-	return false
+	r.conn.RefusedUnder[r.Key] = l.leadership()
+}
+
+func (l *Loop) leadership() transport.Leadership {
+	return transport.Leadership{Leader: l.replica.Leader(), Epoch: l.epoch}
 }
 
 // contactedLeader returns the address at which this member has fetched from the current leader. The

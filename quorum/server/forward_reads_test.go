@@ -201,7 +201,12 @@ func TestRepeatedListOffsetsIgnoresAnOldEpoch(t *testing.T) {
 		}
 
 		c.lead(former)
-		k.expect(request, raft.FencedLeaderEpoch, raft.NoError)
+		k.expect(request, raft.FencedLeaderEpoch)
+		began := time.Now()
+		k.expect(request, raft.NoError)
+		if took := time.Since(began); took >= leaderlessPause {
+			t.Errorf("the leader took %v for the repeat, want no pause", took)
+		}
 
 		*epoch += 100
 		k.expect(request, raft.UnknownLeaderEpoch, raft.UnknownLeaderEpoch)
