@@ -2,6 +2,7 @@ package envtest_test
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -35,6 +36,21 @@ func (q singleQuota) set(ctx context.Context, hard, used string) {
 	Expect(c.Status().Update(ctx, quota)).To(Succeed())
 }
 
+// recount writes the members' memory limits into the quota's status, as its controller would.
+func (q singleQuota) recount(ctx context.Context, mq *v1alpha1.MetadataQuorum) error {
+	quota := &corev1.ResourceQuota{}
+	if err := c.Get(ctx, client.ObjectKey{Namespace: q.namespace, Name: string(q.resource)}, quota); err != nil {
+		return err
+	}
+
+	var used resource.Quantity
+	for _, pod := range membersOf(ctx, mq) {
+		used.Add(*pod.Spec.Containers[0].Resources.Limits.Memory())
+	}
+	quota.Status.Used[q.resource] = used
+	return c.Status().Update(ctx, quota)
+}
+
 var _ = Describe("An update that a quota has rejected", long, func() {
 	const larger = `podTemplate: {spec: {containers: [{name: quorum, resources: {limits: {memory: 1Gi}}}]}}`
 	var (
@@ -46,7 +62,7 @@ var _ = Describe("An update that a quota has rejected", long, func() {
 		GinkgoHelper()
 		returned := uidsOf(ctx, mq)
 		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
-			g.Expect(live.Status.Conditions).To(ContainElement(HaveField("Message", ContainSubstring("raise the quota"))))
+			g.Expect(live.Status.Conditions).To(ContainElement(HaveField("Message", MatchRegexp(`\(limits.memory=600Mi\).* raise the quota`))))
 		})
 		Consistently(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).WithTimeout(3 * time.Second).Should(Equal(returned))
 	}
@@ -106,5 +122,35 @@ var _ = Describe("An update that a quota has rejected", long, func() {
 
 		pods.set(ctx, "2", "1")
 		Expect(expectCurrent(ctx, mq).Status.Summary.Updated).To(Equal("1/1"))
+	}, SpecTimeout(4*time.Minute))
+})
+
+var _ = Describe("A voter whose quota an outdated Pod uses", long, func() {
+	It("returns when the user deletes the Pod that the status names", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		operatorTime := &clock{}
+		startOperator(ctx, ns, withClock(operatorTime))
+		mq := testQuorum(ns, "q").create(ctx)
+		expectCurrent(ctx, mq)
+
+		By("restarting a voter under a quota that fits no smaller Pod beside two old ones, but two beside one")
+		memory := singleQuota{namespace: ns, resource: corev1.ResourceLimitsMemory}
+		memory.set(ctx, "1150Mi", "1Gi")
+		Expect(patchSpec(ctx, mq, `podTemplate: {spec: {containers: [{name: quorum, resources: {limits: {memory: 300Mi}}}]}}`)).To(Succeed())
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(live.Status.Members).To(ContainElement(HaveField("Reason", v1alpha1.ReasonQuotaExceeded)))
+		})
+		operatorTime.forward(time.Minute)
+
+		message := expectStalled(ctx, mq, v1alpha1.ReasonRefusedForNow)
+		Expect(message).To(MatchRegexp(`\(limits.memory=1150Mi\) has no room .* costs a short outage: kubectl delete pod -n \S+ q-\d$`))
+
+		deletePod(ctx, mq, message[strings.LastIndex(message, " ")+1:])
+		Eventually(func(g Gomega) {
+			g.Expect(memory.recount(ctx, mq)).To(Succeed())
+			live := refreshed(ctx, mq)
+			g.Expect(live.Status.Summary.Updated).To(Equal("3/3"))
+		}).WithContext(ctx).WithTimeout(2 * defaultTimeout).Should(Succeed())
+		expectCurrent(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 })

@@ -143,7 +143,7 @@ func (m *model) admitPod(o Observation, a CreateMemberPod) admission {
 		other := a
 		other.Revision = revision
 		if why == RejectedByQuota {
-			return admission{action: other, overQuota: OverQuotaMark(o, a), quota: first.quota}
+			return admission{action: other, overQuota: OverQuotaMark(o, a, Shortage{}), quota: first.quota}
 		}
 		return admission{action: other}
 	}

@@ -293,14 +293,14 @@ func TestAVoterGetsTheWantedRevisionIfOnlyThatMayFitTheQuota(t *testing.T) {
 			t.Errorf("rejection %d: got %v, want %v", why, got, want)
 		}
 	}
-	if mark := OverQuotaMark(o, planned); mark != "" {
+	if mark := OverQuotaMark(o, planned, Shortage{}); mark != "" {
 		t.Errorf("the Pod has the wanted revision, and the mark %q", mark)
 	}
 }
 
 func TestAQuotaThatHasRejectedTheRevisionHoldsTheUpdate(t *testing.T) {
 	marked := func(mark string) change { return pods(func(p *Pod) { p.OverQuota = mark }, 2) }
-	rejected := marked(OverQuotaMark(quiet(), CreateMemberPod{Revision: newRevision}))
+	rejected := marked(OverQuotaMark(quiet(), CreateMemberPod{Revision: newRevision}, Shortage{}))
 	for name, c := range map[string]struct {
 		o     Observation
 		holds bool
