@@ -49,6 +49,8 @@ type quorumState struct {
 	electing    bool         // it is False, but only for an election so far, which no event has reported
 	corruptions []corruption // the recent findings that an event has reported
 	pruned      *prunedWrite // the last status write, if an outdated CRD has dropped some of its fields
+
+	heldVoterNeverWorked bool // the voter that the leader trial holds has not contributed since it is held
 }
 
 // Forget drops the state and the metrics of a deleted quorum.
