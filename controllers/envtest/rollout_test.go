@@ -52,7 +52,7 @@ func expectOneElection(before, after *v1alpha1.MetadataQuorum) {
 	Expect(handoff.FromEpoch).To(Equal(before.Status.Leader.Epoch))
 	Expect(handoff.ToEpoch).To(Equal(after.Status.Leader.Epoch))
 	Expect(handoff.WriteGap).NotTo(BeNil())
-	AddReportEntry("write gap of the handoff", handoff.WriteGap.Duration, ReportEntryVisibilityFailureOrVerbose)
+	AddReportEntry("write pause of the handoff", handoff.WriteGap.Duration, ReportEntryVisibilityFailureOrVerbose)
 }
 
 // watchSpecs checks that no Pod's spec changes during its life.
@@ -125,7 +125,7 @@ var _ = Describe("A rolling upgrade", func() {
 
 		By("checking the events")
 		eventuallyEvents(ctx, mq, "LeadershipTransferred").
-			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s, in a handoff with EndQuorumEpoch$`)))
+			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write pause .+s, in a handoff with EndQuorumEpoch$`)))
 		eventuallyEvents(ctx, mq, "RolloutStarted").Should(ConsistOf(HaveSuffix("it changes the image from " + imageA + " to " + imageB)))
 		eventuallyEvents(ctx, mq, "RolloutCompleted").Should(HaveLen(1))
 		expectSteadyState(ctx, op, mq)

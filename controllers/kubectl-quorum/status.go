@@ -116,12 +116,8 @@ func showHandoff(w io.Writer, mq *v1alpha1.MetadataQuorum, now time.Time) {
 	if h.At != nil {
 		fmt.Fprintf(w, " %s ago", duration.HumanDuration(max(now.Sub(h.At.Time), 0)))
 	}
-	if h.WriteGap != nil {
-		bound := ""
-		if h.MeasuredBy == "Successor" { // it did not see the start of the pause
-			bound = "at least "
-		}
-		fmt.Fprintf(w, ", and the quorum paused writes for %s%s", bound, h.WriteGap.Round(100*time.Microsecond))
+	if pause := plan.WritePause(h); pause != "" {
+		fmt.Fprintf(w, ", and the write pause was %s", pause)
 	}
 	fmt.Fprintln(w, ".")
 }

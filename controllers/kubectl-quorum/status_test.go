@@ -69,10 +69,10 @@ func TestStatusShowsTheHandoffToTheCurrentLeader(t *testing.T) {
 		change func(*v1alpha1.HandoffStatus)
 		want   string
 	}{
-		"measured by the old leader": {change: func(*v1alpha1.HandoffStatus) {}, want: handedOff + ", and the quorum paused writes for 47.2ms.\n"},
+		"measured by the old leader": {change: func(*v1alpha1.HandoffStatus) {}, want: handedOff + ", and the write pause was 47.2ms.\n"},
 		"measured by the successor": {
 			change: func(h *v1alpha1.HandoffStatus) { h.MeasuredBy = "Successor" },
-			want:   handedOff + ", and the quorum paused writes for at least 47.2ms.\n",
+			want:   handedOff + ", and the write pause was at least 47.2ms.\n",
 		},
 		"not measured":       {change: func(h *v1alpha1.HandoffStatus) { h.WriteGap = nil }, want: handedOff + ".\n"},
 		"failed":             {change: func(h *v1alpha1.HandoffStatus) { h.Outcome = v1alpha1.HandoffFailed }},

@@ -130,3 +130,16 @@ func handoffReason(o Observation) string {
 	}
 	return parenthesis(o.Handoff.Reason)
 }
+
+// WritePause returns a handoff's write pause for a message, or "" if it was not measured.
+func WritePause(h *v1alpha1.HandoffStatus) string {
+	if h.WriteGap == nil {
+		return ""
+	}
+
+	pause := h.WriteGap.Round(100 * time.Microsecond).String()
+	if h.MeasuredBy == "Successor" { // it did not see the start of the pause
+		return "at least " + pause
+	}
+	return pause
+}

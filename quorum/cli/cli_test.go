@@ -433,7 +433,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 		if after := q.describe(); after.LeaderID != d.LeaderID || after.LeaderEpoch != d.LeaderEpoch {
 			t.Errorf("a dry run changed the leader: %+v", after)
 		}
-		pattern := fmt.Sprintf(`^node %d \(epoch %d\) handed over to node %d \(epoch %d\); write gap [0-9.]+(µs|ms) \(measured by the old leader\)\n$`, d.LeaderID, d.LeaderEpoch, to, d.LeaderEpoch+1)
+		pattern := fmt.Sprintf(`^node %d \(epoch %d\) handed over to node %d \(epoch %d\); write pause [0-9.]+(µs|ms) \(measured by the old leader\)\n$`, d.LeaderID, d.LeaderEpoch, to, d.LeaderEpoch+1)
 		if got := q.run("", "handoff", "--to", fmt.Sprint(to), "--bootstrap-controller", q.controllers); !regexp.MustCompile(pattern).MatchString(got) {
 			t.Errorf("handoff printed %q, want %s", got, pattern)
 		}

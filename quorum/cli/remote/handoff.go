@@ -29,9 +29,9 @@ func newHandoff(e *Env) *cobra.Command {
 	f := handoffFlags{}
 	cmd := &cobra.Command{
 		Use:   "handoff",
-		Short: "Hand off leadership, and measure the write gap",
+		Short: "Hand off leadership, and measure the write pause",
 		Long: `Hand off leadership to the voter given by --to, or else to the caught-up voter that has run for longest. The leader holds appends
-while the target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write gap.
+while the target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write pause.
 
 It uses the ADMIN and HEALTH addresses that the voters publish. If ADMIN is on loopback, run it on the leader's machine.`,
 		Example: `  quorum handoff --bootstrap-controller 127.0.0.1:9093
@@ -173,7 +173,7 @@ func awaitHandoff(ctx context.Context, e *Env, c *client.Client, accepted *statu
 	if h.WriteGap > 0 {
 		gap = fmt.Sprintf("%s (measured by the %s)", h.WriteGap.Std().Round(10*time.Microsecond), strings.ReplaceAll(h.MeasuredBy, "-", " "))
 	}
-	_, err = fmt.Fprintf(e.Stdout, "node %d (epoch %d) handed over to node %d (epoch %d); write gap %s\n", h.From, h.FromEpoch, h.To, h.ToEpoch, gap)
+	_, err = fmt.Fprintf(e.Stdout, "node %d (epoch %d) handed over to node %d (epoch %d); write pause %s\n", h.From, h.FromEpoch, h.To, h.ToEpoch, gap)
 	return err
 }
 
