@@ -45,6 +45,21 @@ func SpecError(mq *v1alpha1.MetadataQuorum) error {
 	return nil
 }
 
+// AsksToRetain reports whether a spec that cannot be decoded certainly has storage.whenDeleted: Retain. A value that
+// cannot be decoded is missing from the spec, so the default counts only if the problem is known to be elsewhere.
+func AsksToRetain(mq *v1alpha1.MetadataQuorum, problem error) bool {
+	if storage := mq.Spec.Storage; storage != nil && storage.WhenDeleted != nil {
+		return *storage.WhenDeleted == v1alpha1.Retain
+	}
+	for _, path := range []string{"spec", "spec.storage", "spec.storage.whenDeleted"} {
+		if strings.HasPrefix(problem.Error(), path+" is ") || strings.Contains(problem.Error(), "; "+path+" is ") {
+			return false
+		}
+	}
+	mayBeCut := len(problem.Error()) >= undecodableBytesMax
+	return !mayBeCut
+}
+
 type decodingTransport struct{ next http.RoundTripper }
 
 // WrappedRoundTripper lets client-go reach the connections below.
