@@ -149,6 +149,28 @@ func TestExplainFileAndRestart(t *testing.T) {
 		}
 	})
 
+	t.Run("a note asks for advertisedAddress until it is set, and Pod restarts no member", func(t *testing.T) {
+		const pod = one + ", advertisedAddress: Pod"
+		expectNote := func(want bool, spec string, args ...string) {
+			t.Helper()
+			out, err := f.run(t, manifest(spec), args...)
+			if noted := strings.Contains(out, "spec.advertisedAddress is not set"); err != nil || noted != want {
+				t.Errorf("%v with %q: %v, want the note: %t\n%s", args, spec, err, want, out)
+			}
+		}
+		expectNote(true, "", "status", "orders")
+		expectNote(true, one, "explain", "-f", "-")
+		expectNote(false, "", "status", "orders", "-o", "json")
+		expectNote(false, one, "explain", "-f", "-", "-o", "json")
+		expectNote(false, pod, "explain", "-f", "-")
+		expectNote(false, one+", advertisedAddress: Service", "explain", "-f", "-")
+
+		if restarted := f.restartedBy(t, func() { f.apply(t, pod) }); len(restarted) > 0 {
+			t.Errorf("%v have restarted", restarted)
+		}
+		expectNote(false, "", "status", "orders")
+	})
+
 	t.Run("the predicted Pods restart", func(t *testing.T) {
 		for _, c := range []struct {
 			spec     string

@@ -13,6 +13,7 @@ import (
 
 func TestStatusShowsZoneAndReadersOfEachMember(t *testing.T) {
 	mq := &v1alpha1.MetadataQuorum{}
+	mq.Spec.AdvertisedAddress = new(v1alpha1.AdvertiseService)
 	mq.Status.Members = []v1alpha1.MemberStatus{
 		{NodeID: 0, Role: v1alpha1.RoleVoter, Lag: -1},
 		{NodeID: 1000, Role: v1alpha1.RoleObserver, Pod: "q-1000", Node: "n", Zone: "a", Ready: true, CaughtUp: true, Readers: new(int32(12))},

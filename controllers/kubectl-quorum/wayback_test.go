@@ -45,6 +45,7 @@ func TestTheStatusSaysWhatTheRevisionChanges(t *testing.T) {
 	} {
 		var out strings.Builder
 		mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Revision: "c", Rollout: &rollout}}
+		mq.Spec.AdvertisedAddress = new(v1alpha1.AdvertiseService)
 		if err := showStatus(&out, mq, nil, read); err != nil || !strings.HasSuffix(out.String(), want) {
 			t.Errorf("got %v and this output, want %q at its end:\n%s", err, want, &out)
 		}

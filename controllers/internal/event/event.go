@@ -25,6 +25,7 @@ const (
 // Reasons of events.
 const (
 	ReasonQuorumFormed          = "QuorumFormed"
+	ReasonAddressNotSet         = "AdvertisedAddressNotSet"
 	ReasonQuorumLost            = "QuorumLost"
 	ReasonQuorumUnreachable     = "QuorumUnreachable"
 	ReasonQuorumRestored        = "QuorumRestored"
