@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
@@ -92,6 +94,29 @@ func TestAnEvictedLeaderHandsOffDespiteARival(t *testing.T) {
 	if diff := cmp.Diff(want, Next(crowdedUpdate(evictedLeader...))); diff != "" {
 		t.Errorf("the rival changes the step (-want +got):\n%s", diff)
 	}
+}
+
+func TestARequestedRestartEndsAnOutageDespiteARival(t *testing.T) {
+	m := newModel(3, 1, t.Fatalf)
+	m.settle(300)
+	m.plan = func(o Observation) Step {
+		rivals(1000)(&o)
+		return Next(o)
+	}
+
+	// The stable revision's node pool is gone, and the repair cannot start on voter 0.
+	m.opaque = newOpaqueFaults()
+	m.opaque.revisions["r1"] = corev1.PodReasonUnschedulable
+	m.opaque.members[0], m.opaque.members[1000] = corev1.PodReasonUnschedulable, corev1.PodReasonUnschedulable
+	m.revision = "repair"
+	m.opaque.placements[m.revision] = "new pool"
+	clear(m.pods)
+	m.run(70)
+	m.wantLeader(t, false)
+
+	m.want.RestartedAt = m.now
+	m.run(30)
+	m.wantLeader(t, true)
 }
 
 func TestTheForecastNamesTheWaitForARival(t *testing.T) {
