@@ -193,12 +193,20 @@ func (o Observation) suspectRevision(m member) Finding {
 	}
 	revision := m.pod.Revision
 	proven := serves(o, revision) || (!o.outdated(m.pod) && revisionProven(o))
+	running := slices.DeleteFunc(voterSet(o), func(other member) bool {
+		return !other.pod.keepsRunning() || !o.sameForVoters(other.pod.Revision, revision)
+	})
+
 	why := "no other voter runs its revision"
 	switch {
 	case slices.ContainsFunc(o.Identity.Replacements, func(r Replacement) bool { return r.CorruptUnder == revision }):
 		why = "its revision has already reported another disk as corrupt"
 	case proven:
 		return Finding{}
+	case len(running) > 0 && !o.steady(running[0].pod): // as after a power failure, so it proves the revision soon
+		wait := gateSteady(o, running[0].pod, "the disk of voter "+o.podName(m.id)+" is replaced")
+		wait.Stalled = false
+		return wait
 	}
 	return Finding{Subject: checkMember.about(m.id), Reason: errorCodeReason(m.pod.ErrorCode), Stalled: true, Message: fmt.Sprintf(
 		"voter %s exits with %s, but %s, so the image may be at fault. Go back to an image that worked, "+

@@ -52,3 +52,22 @@ func TestAnImageThatReportsCorruptionLaterCostsOneDisk(t *testing.T) {
 	m.reportCorruption(func(*modelPod) bool { return false })
 	m.endsWith(4, 0, 1, 2)
 }
+
+// restartedAgo gives running members a number of restarts, the last of them that long ago.
+func restartedAgo(restarts int32, uptime time.Duration, ids ...int32) change {
+	return pods(func(p *Pod) { p.Restarts, p.Started = restarts, now.Add(-uptime) }, ids...)
+}
+
+// After a power failure, all voters have just restarted.
+func TestACorruptDiskWaitsForASteadyVoterWithoutBlamingTheImage(t *testing.T) {
+	suspect := func(uptime time.Duration) Finding {
+		o := build(3, 0, crashed("LOG_CORRUPT", 2), notFollowing(2), lagging(time.Hour, 2), restartedAgo(5, uptime, 0, 1))
+		return o.suspectRevision(voterSet(o)[2])
+	}
+	if f := suspect(2 * time.Minute); f.Stalled || f.Again != 3*time.Minute {
+		t.Errorf("got %+v, want a wait of three more minutes", f)
+	}
+	if f := suspect(5 * time.Minute); f.Cause() != Absent {
+		t.Errorf("got %+v, want no wait", f)
+	}
+}
