@@ -11,7 +11,8 @@ import (
 // This file recognizes a revert: a return to the stable revision, or to the one before it. A revert has no trial, and
 // moves leadership as soon as one voter that clients can reach can take it. See ADR 44.
 
-// nextStable returns the last revision that all voters ran under a leader, or "" if that is unknown.
+// nextStable returns the last revision that all voters ran under a leader, and one of them steadily,
+// or "" if that is unknown.
 func (u Update) nextStable(o Observation) string {
 	voters := voterSet(o)
 	if len(voters) == 0 || !LeaderConfirmed(o) || slices.ContainsFunc(voters, func(m member) bool { return !m.pod.keepsRunning() }) {
@@ -19,6 +20,9 @@ func (u Update) nextStable(o Observation) string {
 	}
 	first := voters[0].pod.Revision
 	if slices.ContainsFunc(voters, func(m member) bool { return !o.sameForVoters(m.pod.Revision, first) }) {
+		return u.StableRevision
+	}
+	if !slices.ContainsFunc(voters, func(m member) bool { return o.provesRevision(m.pod) }) {
 		return u.StableRevision
 	}
 	return first

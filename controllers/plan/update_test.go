@@ -2,6 +2,7 @@ package plan
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -28,6 +29,15 @@ func TestEveryReleasedStatusOfAnUpdateIsReadAndWrittenBack(t *testing.T) {
 		u.Write(&written)
 		if diff := cmp.Diff(test.status, written); u.Phase != test.phase || diff != "" {
 			t.Errorf("%s: got phase %d, want %d; the status differs (-read +written):\n%s", name, u.Phase, test.phase, diff)
+		}
+	}
+}
+
+func TestARevisionBecomesStableOnlyIfAVoterRunsItSteadily(t *testing.T) {
+	for want, crashing := range map[string][]int32{oldRevision: {0, 1, 2}, newRevision: {0, 1}} {
+		o := build(3, 0, restartedAgo(6, 5*time.Second, crashing...))
+		if got := (Update{StableRevision: oldRevision}).nextStable(o); got != want {
+			t.Errorf("with voters %v in a crash loop, the stable revision is %s, want %s", crashing, got, want)
 		}
 	}
 }
