@@ -93,8 +93,12 @@ func OversizedPod(o Observation, a CreateMemberPod, shortage Shortage) Finding {
 
 	m := slices.MinFunc(oversized, func(a, b member) int { return cmp.Compare(o.restartCost(a), o.restartCost(b)) })
 	cost := ""
-	if o.restartStopsAppends(m) {
+	switch {
+	case !o.restartStopsAppends(m):
+	case wantedHasWorked(o):
 		cost = ", which costs a short outage"
+	default:
+		cost = ", which costs an outage until it runs with the current spec, as no voter has yet"
 	}
 	return Finding{Reason: v1alpha1.ReasonRefusedForNow, Stalled: true, Message: fmt.Sprintf(
 		"a ResourceQuota%s has no room for voter %s, because Pod %s has an older revision that needs more than the current spec. "+

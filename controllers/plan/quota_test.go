@@ -58,6 +58,7 @@ func TestTheOversizedPodThatKeepsAVoterAwayIsNamed(t *testing.T) {
 	count := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("3")}
 
 	const free, outage = "delete that Pod: kubectl delete pod -n shop ", "which costs a short outage: kubectl delete pod -n shop "
+	const untried = "which costs an outage until it runs with the current spec, as no voter has yet: kubectl delete pod -n shop "
 	for name, c := range map[string]struct {
 		o        Observation
 		shortage Shortage // by default 1536Mi are in use
@@ -69,8 +70,8 @@ func TestTheOversizedPodThatKeepsAVoterAwayIsNamed(t *testing.T) {
 		"four of five are left":       {o: rejected(5, large), want: free + "orders-0"},
 		"the Pod does not run":        {o: rejected(3, oversized("512Mi", 0, 1), crashed("", 1)), want: free + "orders-1"},
 		"an observer goes first":      {o: rejected(3, oversized("512Mi", 0, 1000)), want: free + "orders-1000"},
-		"the leader goes last":        {o: rejected(3, oversized("512Mi", 0, 1), leader(0)), want: outage + "orders-1"},
-		"two Pods free enough":        {o: rejected(3, oversized("256Mi", 0, 1)), want: outage + "orders-0"},
+		"the leader goes last":        {o: rejected(3, oversized("512Mi", 0, 1), leader(0)), want: untried + "orders-1"},
+		"two Pods free enough":        {o: rejected(3, oversized("256Mi", 0, 1)), want: untried + "orders-0"},
 		"one does not":                {o: rejected(3, oversized("256Mi", 0))},
 		"no Pod is outdated":          {o: rejected(3)},
 		"the outdated Pod is smaller": {o: rejected(3, oversized("-512Mi", 0))},
