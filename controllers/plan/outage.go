@@ -62,7 +62,7 @@ func wayOut(o Observation) string {
 	switch stable := o.Memory.Update.StableRevision; {
 	case len(kept) > 0:
 		sentences = append(sentences,
-			fmt.Sprintf("Pod %s does not run with the current spec, so the operator keeps these voters from it: %s",
+			fmt.Sprintf("Pod %s has not run steadily with the current spec, so the operator keeps these voters from it: %s",
 				failing.pod.Name, list(kept)),
 			"If the last change of the spec is the repair, request a restart",
 			"If it is the cause, revert it and then request a restart")

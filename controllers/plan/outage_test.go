@@ -56,7 +56,7 @@ func TestTheStatusOfAnOutageNamesBothWaysOut(t *testing.T) {
 	}
 
 	m.run(10)
-	const want = "Pod orders-0 does not run with the current spec, so the operator keeps these voters from it: " +
+	const want = "Pod orders-0 has not run steadily with the current spec, so the operator keeps these voters from it: " +
 		"orders-1, orders-2. If the last change of the spec is the repair, request a restart. If it is the cause, " +
 		"revert it and then request a restart. To request a restart, run: kubectl quorum restart -n shop orders"
 	if m.status.Remedy != want || m.status.Stalled {
