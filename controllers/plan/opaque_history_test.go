@@ -224,9 +224,12 @@ func (h *opaqueHistory) losePods(isLost func() bool) {
 	h.note("lose Pods %v", lost)
 }
 
-// step reconciles once, and limits the Pods of each member.
+// step reconciles once, and limits the Pods of each member and the length of the history.
 func (h *opaqueHistory) step() Step {
 	s := h.reconcile(everything)
+	if h.now.Sub(now) > 6*time.Hour {
+		h.fail("the operator does not stop restarting members: %s\n%s", s.Message, h.model)
+	}
 	for id, pods := range h.podsCreated {
 		if pods > opaquePodsMax {
 			h.fail("member %d has got %d Pods although nothing has changed: %s\n%s", id, pods, s.Message, h.model)
@@ -261,9 +264,6 @@ func (h *opaqueHistory) endOutage() {
 		for range h.random.IntN(60) { // the user reads it
 			if h.step(); h.available() {
 				return
-			}
-			if h.leader >= 0 {
-				break
 			}
 		}
 		if !h.advisesRestart() {
