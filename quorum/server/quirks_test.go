@@ -142,7 +142,12 @@ func TestOnlyLibrdkafkaSeesAStoppedVoterAndOnlyForAWhile(t *testing.T) {
 		expectBrokers("confluent-kafka-python", 4)
 
 		c.killMember(lastObserver) // a change of the member table does not extend the time
-		time.Sleep(restartGrace/2 + 10*time.Second)
+		time.Sleep(restartGrace/2 + time.Second)
+		expectBrokers("librdkafka", 2)
+
+		c.killMember(follower) // and a member's start does not begin it again
+		c.start(follower)
+		time.Sleep(time.Second)
 		expectBrokers("librdkafka", 2)
 	})
 }

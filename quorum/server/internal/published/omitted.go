@@ -1,6 +1,8 @@
 package published
 
 import (
+	"slices"
+
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -12,26 +14,24 @@ type OmittedVoter struct {
 	Since raft.Instant // when this member learned that
 }
 
-// OmittedVoters returns the omitted voters of a view's table. The view before it may be nil.
+// OmittedVoters returns the omitted voters of a view's table, given the view before it. It leaves
+// out those that were already omitted in this member's first table, since they may be long gone.
 func OmittedVoters(before, v *View) []OmittedVoter {
-	since := map[raft.NodeID]raft.Instant{}
-	if before != nil {
-		for _, o := range before.Omitted {
-			since[o.Node.ID] = o.Since
-		}
+	if before == nil || before.Table.Version == 0 {
+		return nil
 	}
 
 	var omitted []OmittedVoter
-	for _, m := range v.Table.Members {
-		e, servesClients := raft.Find(m.Listeners, config.Client)
-		if _, votes := v.Voters.ByID(m.Key.ID); !votes || !servesClients || !m.Silent {
+	for _, voter := range v.Voters {
+		id := voter.Key.ID
+		if _, listed := v.Node(id, config.Client); listed {
 			continue
 		}
-		o := OmittedVoter{Node: wire.Node{ID: m.Key.ID, Host: e.Host, Port: e.Port, Rack: m.Rack}, Since: v.Now}
-		if earlier, known := since[m.Key.ID]; known {
-			o.Since = earlier
+		if node, wasListed := before.Node(id, config.Client); wasListed {
+			omitted = append(omitted, OmittedVoter{Node: node, Since: v.Now})
+		} else if i := slices.IndexFunc(before.Omitted, func(o OmittedVoter) bool { return o.Node.ID == id }); i >= 0 {
+			omitted = append(omitted, before.Omitted[i])
 		}
-		omitted = append(omitted, o)
 	}
 	return omitted
 }
