@@ -31,6 +31,9 @@ type audit struct {
 	kafka         *kgo.Client // for the requests that quorum/client does not send
 	applications  []*application
 	streams       []*stream
+	namesUsed     int            // by streams, also by closed ones, whose groups still have offsets
+	monitored     []*application // those with an admin client
+	commits       []commitMark   // of monitoredGroup, in order
 	firstReturned *auditedMember // a voter
 	background    sync.WaitGroup
 	mu            sync.Mutex // guards the contents of the applications and streams

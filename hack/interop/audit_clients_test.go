@@ -23,12 +23,15 @@ import (
 // CLIENT_IDLE exists. "read" starts a consumer at the beginning of the log, and "close" closes one.
 // "resume" starts a member of a group that has a committed offset. It keeps the library's default
 // for auto.offset.reset, and takes 10 ms for each record while the file CLIENT_SLOW exists.
+// "monitor" starts an admin client, which on the producers' schedule asks for the committed offset of
+// a group, for its description, and for the end of the log.
 // While the file CLIENT_PAUSE exists, some consumers stop polling, like a slow application.
 // CLIENT_ACQUAINTED=true makes franz-go connect to every member.
 // hack/pods runs these programs too. The process prints:
 //
 //	ID wrote KEY            the library has reported a write as successful
 //	ID record KEY OFFSET
+//	ID offsets BEGAN COMMITTED END    BEGAN is the Unix time of the first request, in milliseconds
 //	ID error TEXT           the client goes on
 //	ID failed TEXT          the client has ended, and the process creates a new one
 
@@ -39,7 +42,8 @@ type application struct {
 
 	// The audit's mutex guards these.
 	clients map[string]*stream // by ID
-	output  []string           // the lines that report no write or record
+	calls   []adminCall        // the successful ones of its admin client
+	output  []string           // the lines that report no write, record or call
 }
 
 // stream is what a producer has written, or what a consumer or a whole group has received.
@@ -115,6 +119,11 @@ func (a *audit) parse(app *application, line string) {
 		return
 	}
 
+	if event == "offsets" {
+		app.calls = append(app.calls, parseAdminCall(words[2:]))
+		return
+	}
+
 	if s != nil && event == "failed" && len(s.entries) > 0 {
 		s.failures = append(s.failures, line)
 	}
@@ -131,7 +140,8 @@ func clock() string { return time.Now().Format("15:04:05.0") }
 
 // newStream starts a producer or a consumer.
 func (a *audit) newStream(app *application, r role, rack string) *stream {
-	s := &stream{app: app, role: r, name: fmt.Sprint("s", len(a.streams)), readsAlone: r == reading}
+	s := &stream{app: app, role: r, name: fmt.Sprint("s", a.namesUsed), readsAlone: r == reading}
+	a.namesUsed++
 	if s.readsAlone && app.needsGroup {
 		s.role = grouped
 	}

@@ -163,6 +163,7 @@ func (p auditPlan) run(t *testing.T, binary program, libraries []library, table 
 	}
 	a.startCopies(observerRack)
 	a.settleWithin(2*auditPatience, "the start") // all runtimes load at once
+	a.startAdminClients(survivesRestarts)
 
 	var orderly []interval
 	for _, o := range p.outages {
@@ -245,6 +246,7 @@ func (a *audit) inflict(o outage, groups []*stream) interval {
 	if o.handoffAfterwards {
 		a.handOff(a.firstReturned)
 	}
+	a.awaitAdminClients("the member's return")
 	a.settle("the member's return")
 	return interval{from: began, to: time.Now()}
 }

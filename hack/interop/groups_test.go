@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"regexp"
@@ -165,19 +166,23 @@ func TestLibrdkafkaCommitsOnlyWhatItHasDelivered(t *testing.T) {
 // commit stores an offset for a group without members.
 func commit(t *testing.T, client *kgo.Client, group string, offset int64) {
 	t.Helper()
+	if err := tryCommit(t.Context(), client, group, offset); err != nil {
+		t.Fatalf("commit for group %s: %v", group, err)
+	}
+}
+
+func tryCommit(ctx context.Context, client *kgo.Client, group string, offset int64) error {
 	partition := kmsg.NewOffsetCommitRequestTopicPartition()
 	partition.Offset = offset
 	request := kmsg.NewPtrOffsetCommitRequest()
 	request.Group = group
 	request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.OffsetCommitRequestTopicPartition{partition}}}
 
-	response, err := request.RequestWith(t.Context(), client)
-	if err == nil {
-		err = kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
-	}
+	response, err := request.RequestWith(ctx, client)
 	if err != nil {
-		t.Fatalf("commit for group %s: %v", group, err)
+		return err
 	}
+	return kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
 }
 
 // membersOf counts the members that are ready to read.

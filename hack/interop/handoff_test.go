@@ -11,6 +11,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -20,20 +21,39 @@ import (
 const maxRepeats = 50
 
 // Each library starts a group, and one of its requests reaches the former leader just after a
-// handoff. With 0.13.0, librdkafka never reads if that request is the OffsetFetch, and aiokafka
-// waits five minutes if it is the ListOffsets.
+// handoff. With 0.13.0, librdkafka never reads if that request is the OffsetFetch. With 0.14.0,
+// aiokafka waits five minutes if it is the ListOffsets.
 func TestGroupsStartThroughAHandoff(t *testing.T) {
 	libraries := slices.DeleteFunc(currentLibraries(t), func(l library) bool { return l.run == nil }) // quorum/client has no groups
 	libraries = append(libraries, library{name: "Java, classic protocol", run: append(kafka(t, "Client"), "classic")})
-	audited := auditedBinary(t)
+	audited, old := auditedBinary(t), released(t, beforeForwarding)
 	inTurn(t, asking)
 
 	g := &gate{}
-	a := startAudit(startAuditedQuorum(t, audited, deployment{gate: g}), libraries)
+	q := startAuditedQuorum(t, audited, deployment{gate: g})
+	first, second, oldVoter := q.voters[0], q.voters[1], q.voters[2]
+	q.binary = old
+	q.stop(oldVoter, syscall.SIGTERM)
+	q.start(oldVoter)
+
+	a := startAudit(q, libraries)
 	// Fetch is first, because it names no group, and consumers of an earlier step might still send it.
-	for _, key := range []int16{wire.Fetch, wire.ListOffsets, wire.JoinGroup, wire.SyncGroup, wire.OffsetFetch} {
-		request := wire.KeyName(key)
-		prefix := "before-" + request
+	for n, step := range []struct {
+		key      int16
+		from, to *auditedMember
+	}{
+		{key: wire.Fetch, from: first, to: second},
+		{key: wire.ListOffsets, from: second, to: first},
+		{key: wire.JoinGroup, from: first, to: second},
+		{key: wire.SyncGroup, from: second, to: first},
+		{key: wire.OffsetFetch, from: first, to: second},
+		// As in a revert, the former leader cannot forward these two.
+		{key: wire.ListOffsets, from: second, to: oldVoter},
+		{key: wire.OffsetFetch, from: first, to: oldVoter},
+	} {
+		a.handOff(step.from)
+		key, request := step.key, wire.KeyName(step.key)
+		prefix := fmt.Sprint("step-", n)
 		release := g.hold(t, func(h wire.Header, body []byte) bool {
 			if key == wire.Fetch || key == wire.ListOffsets {
 				return h.Key == key && h.ClientID != wire.OwnClientID
@@ -57,9 +77,9 @@ func TestGroupsStartThroughAHandoff(t *testing.T) {
 			return ""
 		})
 
-		a.handOff(a.followers()[0])
+		a.handOff(step.to)
 		release()
-		a.settle("a handoff before " + request)
+		a.settle(fmt.Sprintf("a handoff to voter %d before %s", step.to.id, request))
 		a.compareWithLog()
 		for clientID, n := range g.requests() {
 			if key != wire.Fetch && n > maxRepeats {

@@ -24,6 +24,10 @@ type library struct {
 	reads      readLocation
 	needsGroup bool // it cannot read without one
 	copies     int  // how many producers and consumers start together, if more than one
+
+	// fragileAdmin says that its admin client never reconnects to a member that has restarted. See
+	// docs/client-errors.md.
+	fragileAdmin bool
 }
 
 func (l library) String() string { return strings.TrimSpace(l.name + " " + l.version) }
@@ -58,7 +62,7 @@ func currentLibraries(t *testing.T) []library {
 		{name: "@platformatic/kafka", run: program{os.Getenv("CURRENT_NODE"), "clients/audit.js", "platformatic"}, reads: atLeaderUnlessFull, needsGroup: true},
 		{name: "aiokafka", run: pythonAudit("aiokafka", ""), reads: atLeaderUnlessFull},
 		// Each of its clients picks a member at random, and keeps that connection under the member's ID.
-		{name: "kafka-python 2", run: pythonAudit("kafka-python", os.Getenv("KAFKA_PYTHON_2")), copies: 4},
+		{name: "kafka-python 2", run: pythonAudit("kafka-python", os.Getenv("KAFKA_PYTHON_2")), copies: 4, fragileAdmin: true},
 		{name: "kafka-python 3", run: pythonAudit("kafka-python", ""), reads: inItsRack},
 		{name: "quorum/client", reads: atObservers},
 	}
@@ -76,9 +80,10 @@ func installVersions(t *testing.T) (all [][]library) {
 	for _, l := range currentLibraries(t) {
 		all = append(all, []library{l})
 	}
-	add := func(name, version string, reads readLocation, run ...string) {
+	add := func(name, version string, reads readLocation, run ...string) *library {
 		i := slices.IndexFunc(all, func(l []library) bool { return l[0].name == name })
 		all[i] = append(all[i], library{name: name, version: version, run: run, reads: reads})
+		return &all[i][len(all[i])-1]
 	}
 
 	logging, _ := filepath.Glob(os.Getenv("KAFKA_LIB") + "/slf4j-*.jar")
@@ -114,7 +119,8 @@ func installVersions(t *testing.T) (all [][]library) {
 	}
 	for i, v := range sarama {
 		// Older versions of sarama assume a Kafka without preferred read replicas.
-		add("sarama", v, atObservers, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
+		added := add("sarama", v, atObservers, "env", "CLIENT_SETTINGS=Version=2.8.0", built[i], "sarama")
+		added.fragileAdmin = i <= slices.Index(sarama, "1.46.3")
 	}
 	return all
 }

@@ -1,12 +1,15 @@
 import java.io.File;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 import java.util.Scanner;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.locks.LockSupport;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -44,6 +47,7 @@ record Audit(Properties settings, String topic, String role, String id, long int
         while (!closed.contains(id)) {
             try {
                 if (role.equals("write")) write();
+                else if (role.equals("monitor")) monitor();
                 else read();
             } catch (Exception e) {
                 System.out.println(id + " failed " + e);
@@ -55,7 +59,7 @@ record Audit(Properties settings, String topic, String role, String id, long int
     void write() throws InterruptedException {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             while (true) {
-                Thread.sleep(intervalMs - (System.currentTimeMillis() - phaseMs) % intervalMs);
+                sleepUntilDue();
                 waitWhileExists("CLIENT_IDLE");
 
                 String key = id + "/" + System.currentTimeMillis();
@@ -67,6 +71,29 @@ record Audit(Properties settings, String topic, String role, String id, long int
                 }
             }
         }
+    }
+
+    void monitor() throws InterruptedException {
+        String group = settings.getProperty("group.id");
+        var partition = new TopicPartition(topic, 0);
+        try (var admin = Admin.create(settings)) {
+            while (true) {
+                sleepUntilDue();
+                long beganMs = System.currentTimeMillis();
+                try {
+                    var committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().get(partition);
+                    admin.describeConsumerGroups(List.of(group)).all().get();
+                    var end = admin.listOffsets(Map.of(partition, OffsetSpec.latest())).partitionResult(partition).get();
+                    System.out.println(id + " offsets " + beganMs + " " + committed.offset() + " " + end.offset());
+                } catch (ExecutionException e) {
+                    System.out.println(id + " error " + e);
+                }
+            }
+        }
+    }
+
+    void sleepUntilDue() throws InterruptedException {
+        Thread.sleep(intervalMs - (System.currentTimeMillis() - phaseMs) % intervalMs);
     }
 
     void read() throws InterruptedException {

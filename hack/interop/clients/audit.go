@@ -27,6 +27,9 @@ func serveAudit(library string) {
 	run := map[string]func(audited, context.Context) error{
 		"franz-go": audited.franz, "sarama": audited.sarama, "kafka-go": audited.kafkaGo,
 	}[library]
+	monitor := map[string]func(audited, context.Context) error{
+		"franz-go": audited.franzMonitor, "sarama": audited.saramaMonitor, "kafka-go": audited.kafkaGoMonitor,
+	}[library]
 	closers := map[string]context.CancelFunc{}
 
 	for commands := bufio.NewScanner(os.Stdin); commands.Scan(); {
@@ -40,11 +43,15 @@ func serveAudit(library string) {
 			continue
 		}
 
+		play := run
+		if a.role == "monitor" {
+			play = monitor
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		closers[a.id] = cancel
 		go func() {
 			for ; ctx.Err() == nil; time.Sleep(time.Second) {
-				if err := run(a, ctx); ctx.Err() == nil {
+				if err := play(a, ctx); ctx.Err() == nil {
 					fmt.Println(a.id, "failed", err)
 				}
 			}
@@ -52,9 +59,13 @@ func serveAudit(library string) {
 	}
 }
 
+func (a audited) sleepUntilDue() {
+	time.Sleep(time.Until(time.Now().Add(-a.phase).Truncate(a.interval).Add(a.interval + a.phase)))
+}
+
 func (a audited) write(send func(key []byte) error) error {
 	for {
-		time.Sleep(time.Until(time.Now().Add(-a.phase).Truncate(a.interval).Add(a.interval + a.phase)))
+		a.sleepUntilDue()
 		waitWhileExists("CLIENT_IDLE")
 
 		key := fmt.Sprint(a.id, "/", time.Now().UnixMilli())

@@ -8,12 +8,24 @@ const [, , library, servers, topic] = process.argv
 const workMs = 10
 const describe = e => [e.message, ...[e.errors?.at(-1), e.cause].filter(Boolean).map(describe)].join(': ')
 
-async function write(id, { intervalMs, phaseMs }, send) {
+const sleepUntilDue = ({ intervalMs, phaseMs }) => sleep(intervalMs - ((Date.now() - phaseMs) % intervalMs))
+
+async function write(id, schedule, send) {
   for (;;) {
-    await sleep(intervalMs - ((Date.now() - phaseMs) % intervalMs))
+    await sleepUntilDue(schedule)
     if (existsSync(process.env.CLIENT_IDLE)) continue
     const key = `${id}/${Date.now()}`
     await send(Buffer.from(key)).then(() => console.log(id, 'wrote', key), e => console.log(id, 'error', describe(e)))
+  }
+}
+
+async function monitor(id, schedule, ask) {
+  for (;;) {
+    await sleepUntilDue(schedule)
+    const beganMs = Date.now()
+    await ask().then(
+      ({ committed, end }) => console.log(`${id} offsets ${beganMs} ${committed} ${end}`),
+      e => console.log(id, 'error', describe(e)))
   }
 }
 
@@ -32,6 +44,17 @@ async function kafkajs({ role, id, group, rack, schedule, closed }) {
     return write(id, schedule, key => producer.send({ topic, messages: [{ key, value: key }] }))
   }
 
+  if (role === 'monitor') {
+    const admin = kafka.admin()
+    await admin.connect()
+    return monitor(id, schedule, async () => {
+      const [{ partitions }] = await admin.fetchOffsets({ groupId: group, topics: [topic] })
+      await admin.describeGroups([group])
+      const [{ high }] = await admin.fetchTopicOffsets(topic)
+      return { committed: partitions[0].offset, end: high }
+    })
+  }
+
   const consumer = kafka.consumer({ groupId: group, rackId: rack, ...settings })
   // It stops as docs/clients.md advises, because disconnect() can hang while the members change.
   let closing = false
@@ -48,12 +71,23 @@ async function kafkajs({ role, id, group, rack, schedule, closed }) {
 }
 
 async function platformatic({ role, id, group, rack, schedule, closed }) {
-  const { Consumer, Producer } = require('@platformatic/kafka')
+  const { Admin, Consumer, Producer } = require('@platformatic/kafka')
   const secure = login && { tls: login.ssl, sasl: { ...login.sasl, mechanism: 'SCRAM-SHA-512' } }
   const options = { clientId: id, bootstrapBrokers: servers.split(','), ...secure }
   if (role === 'write') {
     const producer = new Producer({ ...options, idempotent: true })
     return write(id, schedule, key => producer.send({ messages: [{ topic, key, value: key }] }))
+  }
+
+  if (role === 'monitor') {
+    const admin = new Admin(options)
+    const latest = { name: topic, partitions: [{ partitionIndex: 0, timestamp: -1n }] }
+    return monitor(id, schedule, async () => {
+      const [{ topics }] = await admin.listConsumerGroupOffsets({ groups: [group] })
+      await admin.describeGroups({ groups: [group] })
+      const [{ partitions }] = await admin.listOffsets({ topics: [latest] })
+      return { committed: topics[0].partitions[0].committedOffset, end: partitions[0].offset }
+    })
   }
 
   const consumer = new Consumer({ ...options, groupId: group, ...(rack && { clientRack: rack }) })

@@ -33,15 +33,27 @@ class Client:
     interval: int
     phase: float
 
+    def sleep_until_due(self) -> None:
+        time.sleep(self.interval - (time.time() - self.phase) % self.interval)
+
     def write(self, send: Callable[[bytes], object]) -> NoReturn:
         while True:
-            time.sleep(self.interval - (time.time() - self.phase) % self.interval)
+            self.sleep_until_due()
             if exists("CLIENT_IDLE"):
                 continue
             key = f"{self.id}/{time.time_ns()}"
             try:
                 send(key.encode())
                 say(self.id, "wrote", key)
+            except Exception as e:
+                say(self.id, "error", repr(e))
+
+    def monitor(self, ask: Callable[[], tuple[int, int]]) -> NoReturn:
+        while True:
+            self.sleep_until_due()
+            began_ms = time.time_ns() // 1_000_000
+            try:
+                say(self.id, "offsets", began_ms, *ask())
             except Exception as e:
                 say(self.id, "error", repr(e))
 
@@ -67,7 +79,29 @@ class Client:
                 time.sleep(1)
 
 
+def librdkafka_monitor(c: Client) -> NoReturn:
+    admin = module.admin.AdminClient(rdkafka)
+    partition = module.TopicPartition(topic, 0)
+
+    def ask() -> tuple[int, int]:
+        admin.poll(0)
+        request = module.ConsumerGroupTopicPartitions(c.group, [partition])
+        committed = admin.list_consumer_group_offsets([request])[c.group].result()
+        admin.describe_consumer_groups([c.group])[c.group].result()
+        try:
+            end = admin.list_offsets({partition: module.admin.OffsetSpec.latest()})[partition].result()
+        except module.KafkaException as e:
+            if "No leaders found" in str(e):  # see "librdkafka" in docs/clients.md
+                admin.list_topics(topic)
+            raise
+        return committed.topic_partitions[0].offset, end.offset
+
+    c.monitor(ask)
+
+
 def librdkafka(c: Client) -> None:
+    if c.role == "monitor":
+        librdkafka_monitor(c)
     if c.role == "write":
         producer = module.Producer({**rdkafka, "enable.idempotence": True})
 
@@ -117,7 +151,33 @@ def lock_kafka_python_caches() -> None:
     StructField.compiled_decode_from = locked(StructField.compiled_decode_from)
 
 
+def kafka_python_monitor(c: Client) -> NoReturn:
+    admin = module.KafkaAdminClient(**pure)
+    partition = module.TopicPartition(topic, 0)
+
+    if module.__version__.startswith("2."):
+        consumer = module.KafkaConsumer(**pure)  # the admin client cannot ask for the end
+
+        def ask_version_2() -> tuple[int, int]:
+            committed = admin.list_consumer_group_offsets(c.group)[partition]
+            admin.describe_consumer_groups([c.group])
+            return committed.offset, consumer.end_offsets([partition])[partition]
+
+        c.monitor(ask_version_2)
+
+    def ask() -> tuple[int, int]:
+        committed = admin.list_group_offsets(c.group)[c.group][partition]
+        if error := admin.describe_groups([c.group])[c.group]["error"]:
+            raise RuntimeError(error)
+        end = admin.list_partition_offsets({partition: module.admin.OffsetSpec.LATEST})[partition]
+        return committed.offset, end.offset
+
+    c.monitor(ask)
+
+
 def kafka_python(c: Client) -> None:
+    if c.role == "monitor":
+        kafka_python_monitor(c)
     if c.role == "write":
         producer = module.KafkaProducer(**pure, enable_idempotence=True)
         c.write(lambda key: producer.send(topic, key=key, value=key).get())
@@ -136,7 +196,24 @@ def kafka_python(c: Client) -> None:
                     c.received(m.key, m.offset)
 
 
+async def aiokafka_monitor(c: Client) -> None:
+    loop = asyncio.get_running_loop()
+    partition = module.TopicPartition(topic, 0)
+    admin = module.admin.AIOKafkaAdminClient(**pure)
+    await admin.start()
+    async with module.AIOKafkaConsumer(**pure) as consumer:  # the admin client cannot ask for the end
+
+        async def ask() -> tuple[int, int]:
+            committed = (await admin.list_consumer_group_offsets(c.group))[partition]
+            await admin.describe_consumer_groups([c.group])
+            return committed.offset, (await consumer.end_offsets([partition]))[partition]
+
+        await asyncio.to_thread(c.monitor, lambda: asyncio.run_coroutine_threadsafe(ask(), loop).result())
+
+
 async def aiokafka(c: Client) -> None:
+    if c.role == "monitor":
+        await aiokafka_monitor(c)
     if c.role == "write":
         loop = asyncio.get_running_loop()
         async with module.AIOKafkaProducer(**pure, enable_idempotence=True) as producer:
@@ -147,7 +224,8 @@ async def aiokafka(c: Client) -> None:
             await asyncio.to_thread(c.write, send)
 
     settings = {"group_id": c.group or None, "client_rack": c.rack or None, **c.reset("auto_offset_reset")}
-    async with module.AIOKafkaConsumer(topic, **pure, **settings) as consumer:
+    # Frameworks such as FastStream and Faust replace the client ID, so members must not rely on it.
+    async with module.AIOKafkaConsumer(topic, **pure, **settings, client_id="framework") as consumer:
         while await asyncio.to_thread(c.polls):
             for records in (await consumer.getmany(timeout_ms=1000)).values():
                 for m in records:
@@ -161,6 +239,7 @@ libraries: dict[str, tuple[str, Callable[[Client], None]]] = {
 }
 module_name, play = libraries[library]
 module = importlib.import_module(module_name)
+importlib.import_module(module_name + ".admin")
 if library == "kafka-python" and module.__version__.startswith("3."):
     lock_kafka_python_caches()
 

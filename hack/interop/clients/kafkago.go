@@ -21,13 +21,17 @@ func duration(name string) time.Duration {
 	return 0
 }
 
-func kafkaGoWriter() *kafka.Writer {
+func kafkaGoTransport() *kafka.Transport {
 	transport := &kafka.Transport{DialTimeout: duration("Transport.DialTimeout"), MetadataTTL: duration("Transport.MetadataTTL")}
 	if user != "" {
 		transport.TLS, transport.SASL = encryption(), must(scram.Mechanism(scram.SHA512, user, password))
 	}
+	return transport
+}
+
+func kafkaGoWriter() *kafka.Writer {
 	writer := &kafka.Writer{
-		Addr: kafka.TCP(servers...), Topic: topic, Transport: transport, WriteTimeout: duration("WriteTimeout"),
+		Addr: kafka.TCP(servers...), Topic: topic, Transport: kafkaGoTransport(), WriteTimeout: duration("WriteTimeout"),
 		RequiredAcks: kafka.RequireAll, BatchTimeout: time.Millisecond, BatchBytes: 30 << 20,
 	}
 	if attempts, set := settings()["MaxAttempts"]; set {
