@@ -28,6 +28,9 @@ func TestOpaqueHistories(t *testing.T) {
 	})
 	t.Logf("%d histories: the user followed the advice in %d, and a crash loop delayed its effect in %d",
 		count, advised, excused)
+	if excused > 1+advised/100 {
+		t.Error("that exception should apply to at most one in a hundred outages")
+	}
 }
 
 func TestPlantedBugsInOpaqueFaultsAreFound(t *testing.T) {
@@ -330,14 +333,16 @@ func (h *opaqueHistory) correctSpec() {
 // awaitLeader requires that the right restart ends the outage in time. The one exception is that a
 // voter in a crash loop has helped to elect a leader meanwhile, which ends the request's effect.
 func (h *opaqueHistory) awaitLeader() {
-	requested := h.now
-	for h.now.Sub(requested) <= outageMargin+h.opaque.startTakes {
+	keepsCrashing := func(id int32) bool { return h.pods[id].keepsCrashing }
+	crashLoopElected := false
+	for requested := h.now; h.now.Sub(requested) <= outageMargin+h.opaque.startTakes; {
+		crashLoopElected = crashLoopElected || (h.leader >= 0 && slices.ContainsFunc(h.liveVoters(), keepsCrashing))
 		if h.step(); h.available() {
 			return
 		}
 	}
 
-	if !h.outage.lastLed.Before(requested) {
+	if crashLoopElected {
 		h.excused++
 		return
 	}
