@@ -141,6 +141,13 @@ func TestOnlyLibrdkafkaSeesAStoppedVoterAndOnlyForAWhile(t *testing.T) {
 		expectBrokers("librdkafka", 4)
 		expectBrokers("confluent-kafka-python", 4)
 
+		consumer := introduceAs(leader, "librdkafka", 1)
+		fetch := &kmsg.FetchRequest{ReplicaID: -1, ReplicaState: kmsg.NewFetchRequestReplicaState(), SessionEpoch: -1}
+		var got kmsg.MetadataResponse
+		if !consumer.send(fetch, &kmsg.FetchResponse{}) || !consumer.send(&kmsg.MetadataRequest{}, &got) || len(got.Brokers) != 3 {
+			t.Errorf("a consumer gets the brokers %+v, want 3", got.Brokers)
+		}
+
 		c.killMember(lastObserver) // a change of the member table does not extend the time
 		time.Sleep(restartGrace/2 + time.Second)
 		expectBrokers("librdkafka", 2)
