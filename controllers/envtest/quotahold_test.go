@@ -143,7 +143,7 @@ var _ = Describe("A voter whose quota an outdated Pod uses", long, func() {
 		operatorTime.forward(time.Minute)
 
 		message := expectStalled(ctx, mq, v1alpha1.ReasonRefusedForNow)
-		Expect(message).To(MatchRegexp(`\(limits.memory=1150Mi\) has no room .* costs a short outage: kubectl delete pod -n \S+ q-\d$`))
+		Expect(message).To(MatchRegexp(`\(limits.memory=1150Mi\) has no room .* costs an outage until it runs .*: kubectl delete pod -n \S+ q-\d$`))
 
 		deletePod(ctx, mq, message[strings.LastIndex(message, " ")+1:])
 		Eventually(func(g Gomega) {
