@@ -17,8 +17,8 @@ func TestQuickStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	commands := regexp.MustCompile(`(?m)^quorum ([^#\n]*)`).FindAllStringSubmatch(string(readme), -1)
-	if len(commands) != 5 {
-		t.Fatalf("the README has the commands %q, want dev, apply, put, get and sync", commands)
+	if len(commands) != 6 {
+		t.Fatalf("the README has the commands %q, want dev, apply, put, get, handoff and sync", commands)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		readLine := func(c *command) string {
@@ -38,14 +38,14 @@ func TestQuickStart(t *testing.T) {
 		}
 		files := t.TempDir()
 		here := strings.NewReplacer("docs/", "../../docs/", "/tmp/flags", files)
-		for i, want := range []string{"flags/flags.json", "", "on"} {
+		for i, want := range []string{"flags/flags.json", "", "on", "(measured by the old leader)"} {
 			c := start(t, strings.Fields(here.Replace(commands[i+1][1]))...)
 			if got := readLine(c); !strings.HasSuffix(got, want) {
 				t.Errorf("%s printed %q, want %q", commands[i+1][0], got, want)
 			}
 			c.stop(t)
 		}
-		sidecar := start(t, strings.Fields(here.Replace(commands[4][1]))...)
+		sidecar := start(t, strings.Fields(here.Replace(commands[5][1]))...)
 		time.Sleep(time.Second)
 		sidecar.stop(t)
 		for name, want := range map[string]string{"banner": "on", "flags.json": "checkout"} {
