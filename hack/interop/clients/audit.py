@@ -152,7 +152,8 @@ def lock_kafka_python_caches() -> None:
 
 
 def kafka_python_monitor(c: Client) -> NoReturn:
-    admin = module.KafkaAdminClient(**pure)
+    # See "kafka-python" in docs/clients.md.
+    admin = module.KafkaAdminClient(**{"metadata_max_age_ms": 5000, "reconnect_backoff_max_ms": 1000, **pure})
     partition = module.TopicPartition(topic, 0)
 
     if module.__version__.startswith("2."):
