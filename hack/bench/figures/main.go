@@ -1,6 +1,7 @@
 // Figures writes the tables and plots of the benchmarks' pages and the README from the files in hack/bench/results: `make figures`.
 //
-// results.go reads those files. catalog.go chooses the figures and names them, tables.go, highlights.go, files.go, sizing.go
+// results.go reads those files, and machines.go checks that no table or plot mixes two machines.
+// catalog.go chooses the figures and names them, tables.go, highlights.go, files.go, sizing.go
 // and plots.go format them, and main.go puts them between the markers of the pages.
 package main
 
@@ -26,6 +27,10 @@ func run(root string) error {
 	if err != nil {
 		return err
 	}
+	if err := all.quorum.checkMachines(); err != nil {
+		return err
+	}
+
 	blocks := all.blocks()
 	for _, page := range []string{"README.md", "docs/benchmarks.md", "docs/sizing.md", "hack/bench/results/README.md"} {
 		path := filepath.Join(root, page)

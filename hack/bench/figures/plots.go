@@ -25,16 +25,17 @@ type chart struct {
 
 type panel struct {
 	title string
+	rows  []row // those that draw reads
 	draw  func(*plot.Plot, *results) error
 }
 
 var charts = []chart{
 	{file: "leader-cpu.svg", panels: []panel{
-		{title: "The leader's CPU per write", draw: leaderCPU.drawLines},
-		{title: "All members' CPU per write", draw: membersCPU.drawLines},
+		{title: "The leader's CPU per write", rows: leaderCPU.rows(), draw: leaderCPU.drawLines},
+		{title: "All members' CPU per write", rows: membersCPU.rows(), draw: membersCPU.drawLines},
 	}},
-	{file: "delivery.svg", panels: []panel{{title: "Time until all readers have a write", draw: delivery.drawLines}}},
-	{file: "write-pause.svg", panels: []panel{{title: "Longest write pause: median and range", draw: drawPauses}}},
+	{file: "delivery.svg", panels: []panel{{title: "Time until all readers have a write", rows: delivery.rows(), draw: delivery.drawLines}}},
+	{file: "write-pause.svg", panels: []panel{{title: "Longest write pause: median and range", rows: plottedPauses, draw: drawPauses}}},
 }
 
 // ink is a color for light pages, and its replacement on dark ones.
@@ -194,13 +195,14 @@ func (s series) drawLines(p *plot.Plot, r *results) error {
 	return nil
 }
 
+var plottedPauses = []row{frozen, dropped, killed} // from the bottom up
+
 func drawPauses(p *plot.Plot, r *results) error {
-	events := []row{frozen, dropped, killed} // from the bottom up
 	p.NominalY("Process hangs", "Machine dies", "Process crashes")
 	drawn := false
 	for i, c := range []column{tablesSystem, withFranzGo, etcd, nats} {
 		var points plotter.XYs
-		for y, event := range events {
+		for y, event := range plottedPauses {
 			value, _ := r.median(event, c.system)
 			if value <= 0 {
 				continue
@@ -228,7 +230,7 @@ func drawPauses(p *plot.Plot, r *results) error {
 	if !drawn {
 		return errNoResults
 	}
-	p.Y.Min, p.Y.Max = -0.5, float64(len(events))-0.5
+	p.Y.Min, p.Y.Max = -0.5, float64(len(plottedPauses))-0.5
 	p.X.Padding, p.Y.Padding = 0, margin
 	logarithmic(&p.X, millisecondsLabel)
 	return nil

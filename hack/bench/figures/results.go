@@ -16,6 +16,7 @@ import (
 type results struct {
 	setup    setup                         // for the lines that follow; a partial run appends its own
 	setups   map[string]setup              // by scenario
+	machines map[string]map[machine]bool   // by scenario, of all its rounds
 	values   map[turn]map[string][]float64 // by unit, one for each round
 	rounds   map[turn]int                  // including those that failed
 	failures map[turn]string               // "failed" or "too slow"
@@ -58,7 +59,7 @@ func readResults(path string) (*results, error) {
 
 func parseResults(text string) (*results, error) {
 	r := &results{
-		setup: setup{}, setups: map[string]setup{},
+		setup: setup{}, setups: map[string]setup{}, machines: map[string]map[machine]bool{},
 		values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{},
 	}
 	for line := range strings.Lines(text) {
@@ -113,6 +114,11 @@ func (r *results) add(line string) error {
 func (r *results) addRound(t turn) {
 	r.rounds[t]++
 	r.setups[t.scenario] = maps.Clone(r.setup)
+
+	if r.machines[t.scenario] == nil {
+		r.machines[t.scenario] = map[machine]bool{}
+	}
+	r.machines[t.scenario][r.setup.machine()] = true
 }
 
 func turnOf(name string) turn {
