@@ -211,12 +211,12 @@ func TestEveryKeyIsSet(t *testing.T) {
 		"node.id": "3", "cluster.id": "x", "broker.rack": "r", "config.revision": "v", "listeners": "CONTROLLER://other:1",
 		"advertised.listeners": "CONTROLLER://other:1", "controller.quorum.bootstrap.servers": "x:1", "controller.quorum.voters": "9@x:1",
 		"log.dirs": "/x", "metadata.log.dir": "/x", "external.addresses.file": "/x", "topic.name": "x", "topic.id": "AAAAAAAAAAAAAAAAAAAAAg", "topic.mode": "opaque",
-		"client.read.replicas": "leader", "log.level": "warn", "log.format": "json",
+		"listener.security.protocol.map": "CONTROLLER:PLAINTEXT", "client.read.replicas": "leader", "log.level": "warn", "log.format": "json",
 		"socket.request.max.bytes": "9000000", "queued.max.request.bytes": "9000000", "message.max.bytes": "2048",
 		"metadata.log.segment.bytes": "2097152", "cluster.id.optional": "true", "observer.only": "true", "controller.quorum.auto.join.enable": "true",
 		"controller.quorum.request.timeout.ms": "777", "controller.quorum.fetch.timeout.ms": "777", "controller.quorum.fetch.max.wait.ms": "77", "connections.max.idle.ms": "7777",
 	}
-	onlyChecked := map[string]bool{"process.roles": true, "listener.security.protocol.map": true, "controller.listener.names": true}
+	onlyChecked := map[string]bool{"process.roles": true, "controller.listener.names": true}
 	base := parse(t, minimal)
 	for _, k := range Keys() {
 		value := other[k.Name]

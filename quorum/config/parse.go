@@ -395,7 +395,7 @@ func parseVoters(value string) (raft.VoterSet, error) {
 	return raft.NewVoterSet(voters...)
 }
 
-func parseProtocolMap(_ *Config, value string) error {
+func parseProtocolMap(c *Config, value string) error {
 	parts, err := list(value)
 	if err != nil {
 		return err
@@ -405,6 +405,7 @@ func parseProtocolMap(_ *Config, value string) error {
 		if !ok || !listenerName(name) || protocol != "PLAINTEXT" {
 			return fmt.Errorf("%q is not supported", p)
 		}
+		c.Plaintext = append(c.Plaintext, name)
 	}
 	return nil
 }

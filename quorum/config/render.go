@@ -50,8 +50,8 @@ by that environment variable. An empty value counts as not set. If a key is unkn
 does not start, and one line names the key, its value and what is allowed.
 
 TLS and authentication are configured in a separate file, which ` + "`--access-file`" + ` or the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
-names. See [TLS](standalone.md#tls). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
-while the member runs.
+names. See [Create a quorum](standalone.md#create-a-quorum). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
+while the member runs. The operator passes its default for ` + "`shutdown.delay.ms` in `QUORUM_SHUTDOWN_DELAY`" + `.
 
 Keys marked (K) have the same name and meaning in Kafka. This page is generated from the code.
 

@@ -1,12 +1,12 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MaxBytes is the size of the largest properties file that Parse reads.
@@ -18,15 +18,12 @@ func decodeText(data []byte) (string, error) {
 	if len(data) > MaxBytes {
 		return "", fmt.Errorf("it is larger than %d bytes: is it a properties file?", MaxBytes)
 	}
-	var text string
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		text = decodeUTF16(data, binary.LittleEndian)
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		text = decodeUTF16(data, binary.BigEndian)
-	default:
-		text = string(data)
+
+	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(data))
+	if err != nil {
+		return "", err
 	}
+
 	// Filter by hand, because strings.Map would silently turn invalid UTF-8 into replacement characters.
 	var out []byte
 	kept := 0 // text[:kept] has been processed
@@ -40,14 +37,6 @@ func decodeText(data []byte) (string, error) {
 		}
 	}
 	return string(out) + text[kept:], nil
-}
-
-func decodeUTF16(data []byte, order binary.ByteOrder) string {
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(units))
 }
 
 // invisible reports whether a character is not displayed and does not affect the text: direction
