@@ -27,6 +27,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -37,6 +38,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/config/crd"
 	"github.com/kraft-operator/kraft-operator/controllers"
 	"github.com/kraft-operator/kraft-operator/controllers/podrunner"
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
@@ -71,7 +73,7 @@ func TestOneTeamCannotStopTheOperator(t *testing.T) {
 	}
 	untouched := c.pod("careless/time-0").UID
 
-	t.Log("storing what the CRDs of 0.6.0 accept")
+	t.Log("storing what only an earlier CRD would have accepted")
 	const slowTemplate = `{"podTemplate": {"spec": {"containers": [{"name": "quorum", "resources": {"requests": {"cpu": "1e-2000000000"}}}]}}}`
 	c.must(c.patchSpec("careless/time", `{"image": "other", "rollout": {"restartedAt": "2026-12-30T06:00:00z"}}`))
 	c.must(c.patchSpec("careless/template", slowTemplate))
@@ -173,7 +175,7 @@ func (c *cluster) storeLargeObjects() {
 	c.create("MetadataQuorum", "hostile/external", `"spec": {"paused": true, "external": {"type": "NodePort", "annotations": {"a": `+text(1_000_000)+`}}}`)
 }
 
-// cluster is an API server with the CRDs of 0.6.0, and a simulated node.
+// cluster is an API server whose CRDs check no value, and a simulated node.
 type cluster struct {
 	client.Client
 	t          *testing.T
@@ -187,16 +189,12 @@ func startCluster(t *testing.T) *cluster {
 		need.Missing(t, "KUBEBUILDER_ASSETS is not set: run make test")
 	}
 	ctrl.SetLogger(logr.Discard())
-	c, crds := &cluster{t: t, kubeConfig: filepath.Join(t.TempDir(), "kubeconfig")}, t.TempDir()
-	for _, name := range []string{"kraft-operator.io_metadataquorums.yaml", "kraft-operator.io_quorumrecoveries.yaml"} {
-		crd, err := exec.CommandContext(t.Context(), "git", "show", "caac3d4:config/crd/bases/"+name).Output()
-		if err != nil {
-			need.Missing(t, "Git cannot read release 0.6.0, which needs a full clone that this user owns: %v", err)
-		}
-		c.must(os.WriteFile(filepath.Join(crds, name), crd, 0o600))
+	c, crds := &cluster{t: t, kubeConfig: filepath.Join(t.TempDir(), "kubeconfig")}, crd.All()
+	for _, definition := range crds {
+		dropValidation(definition.Spec.Versions[0].Schema.OpenAPIV3Schema)
 	}
 	c.server = &envtest.Environment{
-		CRDDirectoryPaths: []string{crds}, UseExistingCluster: new(false), ControlPlaneStartTimeout: 3 * time.Minute, ControlPlaneStopTimeout: 2 * time.Minute,
+		CRDs: crds, UseExistingCluster: new(false), ControlPlaneStartTimeout: 3 * time.Minute, ControlPlaneStopTimeout: 2 * time.Minute,
 	}
 	c.server.ControlPlane.GetAPIServer().Configure().Set("advertise-address", "127.0.0.1").Set("endpoint-reconciler-type", "none")
 	admin, err := c.server.Start()
@@ -216,6 +214,19 @@ func startCluster(t *testing.T) *cluster {
 	go func() { ended <- node.Start(t.Context()) }()
 	t.Cleanup(func() { c.must(<-ended) })
 	return c
+}
+
+// dropValidation makes a schema accept values that a stored object may still have.
+func dropValidation(schema *apiextensionsv1.JSONSchemaProps) {
+	schema.Pattern, schema.Format, schema.XValidations = "", "", nil
+	schema.MaxLength, schema.MaxProperties = nil, nil
+	for name, property := range schema.Properties {
+		dropValidation(&property)
+		schema.Properties[name] = property
+	}
+	if values := schema.AdditionalProperties; values != nil && values.Schema != nil {
+		dropValidation(values.Schema)
+	}
 }
 
 // addOperatorUser adds a user who has only the shipped ClusterRole.

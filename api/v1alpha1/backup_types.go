@@ -29,6 +29,13 @@ const (
 	ReasonRestoreFailed  = "RestoreFailed"  // the message has the cause; the operator retries
 	ReasonRestoreExpired = "RestoreExpired" // restore.validUntil has passed, and there are no PVCs
 	ReasonNotRestored    = "NotRestored"    // the quorum's data is not from the point that spec.restore names
+
+	// ReasonBackupNotRestored means that a new quorum does not start empty, because the location of
+	// spec.backup holds a backup.
+	ReasonBackupNotRestored = "BackupNotRestored"
+	// ReasonBackupNotChecked means that a new quorum does not start, because the operator cannot tell
+	// whether that location holds a backup.
+	ReasonBackupNotChecked = "BackupNotChecked"
 )
 
 // BackupLocation says where backups are stored, and how to access them.

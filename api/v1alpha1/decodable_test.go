@@ -97,7 +97,7 @@ func TestWhatTheSchemaAcceptsDecodes(t *testing.T) {
 	}
 }
 
-// The schema of 0.6.0 had only the format date-time, and the pattern of a quantity.
+// A stored object may have passed only the format date-time, and the pattern of a quantity.
 func TestWhatWasUsableStaysValid(t *testing.T) {
 	c := newCRD(t)
 	for path, manifest := range parsedFields(reflect.TypeFor[metav1.Time]()) {

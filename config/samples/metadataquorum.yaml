@@ -6,12 +6,7 @@ kind: MetadataQuorum
 metadata:
   name: orders
 spec:
-  advertisedAddress: Service # each member keeps its address when its Pod is replaced
   voters:
     replicas: 3
   observers:
     replicas: 2
-  security:
-    mode: TLS
-    users:
-    - {name: ops, role: Admin}

@@ -16,6 +16,8 @@ type AddressProblem struct {
 	Temporary bool
 }
 
+const usePodNames = "set advertisedAddress: Pod"
+
 // addressProblem finds the members whose present name the user's certificate covers, but not their
 // next one. It judges the certificate that the members get, which may be older than its Secret.
 func (r *Record) addressProblem(f Facts) AddressProblem {
@@ -33,9 +35,13 @@ func (r *Record) addressProblem(f Facts) AddressProblem {
 		return AddressProblem{}
 	}
 
+	keepAddress := "set advertisedAddress: Service"
+	if f.WantsServices {
+		keepAddress = usePodNames
+	}
 	return AddressProblem{
 		Message: "spec.advertisedAddress would give members names that their server certificate does not cover: " +
-			howToCover(f, lacking) + ", or revert the field" + r.spareNamesAdvice(f, lacking[0]),
+			howToCover(f, lacking) + ", or " + keepAddress + r.spareNamesAdvice(f, lacking[0]),
 		Temporary: r.awaitsServerCertificate(f),
 	}
 }
@@ -60,7 +66,8 @@ func (r *Record) uncoveredVoters(f Facts) AddressProblem {
 
 	return AddressProblem{
 		Message: "the server certificate does not cover every voter, so clients that trust only its issuer " +
-			"cannot write while such a voter leads: " + howToCover(f, lacking) + r.spareNamesAdvice(f, lacking[0]),
+			"cannot write while such a voter leads: " + howToCover(f, lacking) + ", or " + usePodNames +
+			r.spareNamesAdvice(f, lacking[0]),
 		Temporary: r.awaitsServerCertificate(f),
 	}
 }

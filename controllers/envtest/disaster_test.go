@@ -51,8 +51,20 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		mq = manifest.create(ctx)
 	}
 
+	// A quorum that has the backup from its creation would stall instead.
+	startEmptyAndAddBackup := func(ctx context.Context) {
+		GinkgoHelper()
+		backup := manifest.Spec.Backup
+		manifest.Spec.Backup = nil
+		mq = manifest.create(ctx)
+		expectCurrent(ctx, mq)
+		manifest.Spec.Backup = backup
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Backup = backup.DeepCopy() })
+	}
+
 	It("a quorum that started empty by accident gets its data back", func(ctx SpecContext) {
-		applyAgain(ctx)
+		deleteEverything(ctx, mq)
+		startEmptyAndAddBackup(ctx)
 		message := backedUp(expectBackedUp(ctx, mq, status.BackupAmbiguous)).Message
 		Expect(message).To(MatchRegexp(setHistory))
 		eventuallyEvents(ctx, mq, "EarlierBackupFound").Should(ConsistOf(message))
@@ -90,8 +102,7 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 				Stdout: GinkgoWriter, Stderr: GinkgoWriter, FS: vfs.OS, Dial: runner.Dial, LookupEnv: func(string) (string, bool) { return "", false },
 			})
 		})
-		mq = manifest.create(ctx)
-		expectCurrent(ctx, mq)
+		startEmptyAndAddBackup(ctx)
 		Expect(readAll(ctx, mq, "from Git")).To(HaveLen(1))
 		filled := time.Now()
 		live := awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {

@@ -31,9 +31,8 @@ var _ = Describe("A quorum that lost most of its disks", long, func() {
 				deletePod(ctx, mq, m.Pod)
 			}
 		}
-		Expect(expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)).To(ContainSubstring("install the kind"))
+		Expect(expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)).To(ContainSubstring(`"kind":"QuorumRecovery"`))
 		kind.installed.Store(true)
-		Eventually(func() string { return expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost) }).WithContext(ctx).WithTimeout(time.Minute).Should(ContainSubstring(`"kind":"QuorumRecovery"`))
 
 		By("asking for the verdict")
 		request := &v1alpha1.QuorumRecovery{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "back"}, Spec: v1alpha1.QuorumRecoverySpec{QuorumName: "q"}}

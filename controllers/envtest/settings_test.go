@@ -95,6 +95,7 @@ var _ = Describe("Settings of the spec", long, func() {
 			set(step[0])
 			Eventually(teams).WithContext(ctx).Should(And(HaveLen(6), HaveEach(step[1])))
 			Expect(secretOf(ctx, mq, "authority").Labels).NotTo(HaveKey("team"))
+			Expect(secretOf(ctx, mq, "user-ops").Annotations).NotTo(HaveKey("example.com/team"), "the spec does not list that administrator")
 			expectSteadyState(ctx, op, mq)
 		}
 		Expect(uidsOf(ctx, mq)).To(Equal(pods))

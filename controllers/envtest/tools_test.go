@@ -45,7 +45,7 @@ func objectsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum) []client.Object
 	return all
 }
 
-// storeAsEarlierRelease stores another revision whose keys are not sorted, as operators before 0.12.0 did.
+// storeAsEarlierRelease stores another revision whose keys are not sorted, as those of a stored revision may be.
 func storeAsEarlierRelease(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appsv1.ControllerRevision {
 	GinkgoHelper()
 	current := &appsv1.ControllerRevision{}

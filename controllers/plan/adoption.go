@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -31,29 +29,12 @@ func unfinishedAdoption(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	return stall(v1alpha1.ReasonAdoptionUnfinished, "an adoption of volumes has not finished. To finish it, set spec.paused: true and run: %s. "+
-		"To start without those volumes instead, check that kubectl get pv shows the reclaim policy Retain for them, and run: %s",
+		"To give up the adoption instead, check that kubectl get pv shows the reclaim policy Retain for them, and run: %s",
 		o.adoptCommand(), shellquote.Command("kubectl delete pod,pvc -n %s %s --ignore-not-found", o.Want.Namespace, o.AdoptionClaims))
 }
 
 // CreatedNew reports whether this resource has created its cluster, instead of taking it over from existing PVCs.
 func CreatedNew(o Observation) bool { return o.Identity != nil && o.planned(o.Identity.ClusterID) }
-
-// EarlierVolumes returns a warning if any of the PVs is from an earlier quorum, and otherwise "".
-func EarlierVolumes(o Observation, retained []RetainedVolume) string {
-	var names []string
-	for _, v := range retained {
-		if o.claim(v.Claim) == nil && !o.Want.namesClaim(v.Claim) {
-			names = append(names, v.Name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	slices.Sort(names)
-	return fmt.Sprintf("this quorum was created without the data on the retained PVs of an earlier quorum with its name: %s. "+
-		"To see what they hold and how to bring that quorum back, run: %s. Records that are written here meanwhile cannot be merged into it. "+
-		"If you no longer need those PVs, delete them", list(names), o.adoptCommand())
-}
 
 // namesClaim reports whether this resource could have created a PVC with this name, such as that of a replaced voter.
 func (w Want) namesClaim(name string) bool {

@@ -128,7 +128,7 @@ func TestRestore(t *testing.T) {
 	}
 	ignored := quiet(restore(point), restored(Restored{}), func(o *Observation) { o.Backup.Wanted = true })
 	if message := Next(ignored).Message; !strings.Contains(message, setLatest) {
-		t.Errorf("after this advice, the manifest would start empty after a disaster: %s", message)
+		t.Errorf("after this advice, the manifest would stall after a disaster: %s", message)
 	}
 	if message := Next(pending(latest, pod(corev1.PodFailed, "h", 0))).Message; !strings.Contains(message, "NoSuchBucket") {
 		t.Errorf("the message lacks the cause: %s", message)

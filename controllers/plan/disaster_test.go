@@ -27,7 +27,12 @@ func TestPlantedBugsInDisastersAreFound(t *testing.T) {
 		name, failure string
 		hide          change
 	}{
-		{"spec.restore is ignored", "the newest point", func(o *Observation) { o.Want.Restore = nil }},
+		{"spec.restore is ignored", "waited in vain", func(o *Observation) { o.Want.Restore = nil }},
+		{"a new quorum ignores the backup at its location", "the newest point", func(o *Observation) {
+			if p := o.Backup.Pod; p != nil && p.Check != nil {
+				p.Check.Result = NoBackupFound
+			}
+		}},
 		{"the advice ignores the quorum's own backup", "the newest point", func(o *Observation) {
 			o.Backup.Wanted = o.Identity != nil
 		}},
@@ -141,6 +146,9 @@ func (s *site) fault() (works int) {
 		}
 	case 14, 15, 16, 17:
 		return s.random.IntN(3)
+	case 18: // the cluster is lost, and the manifest in Git has no restore
+		s.want.Restore = nil
+		s.applyAgain()
 	}
 	return everything
 }
@@ -157,7 +165,7 @@ func (s *site) applyAgain() {
 	s.drains = old.drains
 	s.want.UID += "+"
 	s.plan, s.intercept = s.planWithBackup, s.execute
-	if r := s.want.Restore; r.Specific && !r.expired(s.now) {
+	if r := s.want.Restore; r != nil && r.Specific && !r.expired(s.now) {
 		s.least = 0
 	}
 }
@@ -222,6 +230,9 @@ func (s *site) execute(a Action) bool {
 	switch a := a.(type) {
 	case CreateBackupPod:
 		s.pod, s.fetched = &BackupPod{UID: s.uid(), Hash: "h"}, 0
+		if s.identity == nil {
+			s.pod.Check = &LocationCheck{}
+		}
 	case DeleteBackupPod:
 		if !s.pod.Ended && s.storeDown && s.fetched > s.stored {
 			s.fail("the backup's Pod is deleted, and has not stored offsets %d to %d", s.stored, s.fetched)
@@ -255,6 +266,7 @@ func (s *site) runRestore() {
 	}
 	c := s.claims[p.Claim]
 	c.dir, c.end = c.Initial[0].DirectoryID, s.end
+	c.formattedWith = c.Initial // a restore discards an unused format
 	p.Phase = corev1.PodSucceeded
 }
 
@@ -262,12 +274,27 @@ func (s *site) runBackup() {
 	if s.pod == nil || s.pod.Ended {
 		return
 	}
+	if s.pod.Check != nil {
+		s.pod.Check.Result = s.checkLocation()
+		return
+	}
+
 	if s.leader >= 0 && !s.cutOff {
 		s.fetched = s.committed
 	}
 	if s.now.Second()%5 == 0 {
 		s.store()
 	}
+}
+
+func (s *site) checkLocation() CheckResult {
+	switch {
+	case s.storeDown:
+		return CheckFailed
+	case s.newest > 0:
+		return BackupFound
+	}
+	return NoBackupFound
 }
 
 func (s *site) store() {

@@ -38,7 +38,7 @@ const (
 // for. Its own spec is no substitute, because the cluster adds the default class and may change any field.
 func (w Want) StorageRequest() string {
 	request := "class=" + w.Class + " mode=" + w.Mode + " size=" + SizeText(w.Size)
-	if w.AttributesClass != "" { // without a class, the value must equal that of earlier releases
+	if w.AttributesClass != "" { // stored PVCs without a class have the text without this part
 		request += " attributes=" + w.AttributesClass
 	}
 	return request

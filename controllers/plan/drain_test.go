@@ -68,8 +68,8 @@ func TestWhenDrainsWait(t *testing.T) {
 		"a new member starts no wait": {
 			o: quiet(noPod(0), dnsCached), reason: creating, actions: []Action{first},
 		},
-		"nor does a single voter":        {o: build(1, 0, dnsCached, noPod(0)), reason: creating, actions: []Action{first}},
-		"nor a Pod of an older operator": {o: quiet(dnsCached, pods(func(p *Pod) { p.AddressSince = now }, 0)), reason: upToDate},
+		"nor does a single voter":      {o: build(1, 0, dnsCached, noPod(0)), reason: creating, actions: []Action{first}},
+		"nor a Pod that replaces none": {o: quiet(dnsCached, pods(func(p *Pod) { p.AddressSince = now }, 0)), reason: upToDate},
 	})
 }
 

@@ -181,15 +181,17 @@ func (m *model) cachedElsewhere(id int32) bool {
 	return m.want.DNSCacheTTL > 0 && m.podsCreated[id] > 1 && !p.Terminating && recent
 }
 
-// checkHandoff requires that clients can reach every voter that may take over, unless the leader exits anyway.
+// checkHandoff requires that clients can reach every voter that may take over.
 func (m *model) checkHandoff(s Step) {
 	a, ok := disruption(s).(HandOff)
 	if !ok {
 		return
 	}
 
-	exits := m.pods[a.Leader] != nil && m.pods[a.Leader].Terminating
-	if !exits && slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
+	if slices.ContainsFunc(a.Candidates, func(id int32) bool { return m.pods[id].Terminating }) {
+		m.fail("the leader may hand off to a stopping voter among %v: %s\n%s", a.Candidates, s.Message, m)
+	}
+	if slices.ContainsFunc(a.Candidates, m.cachedElsewhere) {
 		m.fail("the leader hands off before clients can reach all of %v: %s\n%s", a.Candidates, s.Message, m)
 	}
 }

@@ -18,6 +18,12 @@ var symptoms = []string{
 	"ImagePullBackOff", corev1.PodReasonUnschedulable, "FailedMount", "CreateContainerConfigError", crashLoop, "",
 }
 
+// crashSymptoms are what a container shows between its crashes. A kubelet may leave it Terminated,
+// and that is no problem to package observe if the exit code is 0.
+var crashSymptoms = []string{crashLoop, crashLoop, "Error", ""}
+
+const defaultBackoffMax = 5 * time.Minute
+
 // opaqueFaults affect only Pods that have not started yet.
 type opaqueFaults struct {
 	revisions map[string]string // the symptom of each revision that fails for all members
@@ -28,12 +34,14 @@ type opaqueFaults struct {
 	startTakes time.Duration // is added to the start of each Pod
 	startShows string        // the symptom of that slow start
 	runsFor    time.Duration // how long a process in a crash loop runs
+	backoffMax time.Duration // the kubelet's maxContainerRestartPeriod
+	crashShows string        // one of crashSymptoms
 }
 
 func newOpaqueFaults() *opaqueFaults {
 	return &opaqueFaults{
 		revisions: map[string]string{}, members: map[int32]string{}, placements: map[string]string{},
-		runsFor: 4 * time.Second,
+		runsFor: 4 * time.Second, backoffMax: defaultBackoffMax, crashShows: crashLoop,
 	}
 }
 
@@ -61,12 +69,12 @@ func (f *opaqueFaults) disturbs(p *modelPod, now time.Time) bool {
 		return false
 	}
 
-	backoff := min(10*time.Second<<min(p.Restarts, 5), 5*time.Minute)
+	backoff := min(10*time.Second<<min(p.Restarts, 5), f.backoffMax)
 	switch {
 	case p.Running && now.Sub(p.Started) >= f.runsFor:
 		p.Running, p.Ready = false, false
 		p.crashed, p.Started = now, time.Time{}
-		p.Problem = crashLoop
+		p.Problem = f.crashShows
 	case !p.Running && now.Sub(p.crashed) >= backoff:
 		p.Restarts++
 		return false
@@ -166,9 +174,9 @@ func (m *model) checkBadRevisionSpreads(a CreateMemberPod) {
 	}
 }
 
-// restartIsOrdered reports whether a restart was requested after the status had shown no leader for a
-// minute, and it still shows none.
+// restartIsOrdered reports whether a restart was requested after a minute without a leader, and the
+// operator has seen none since. It does not trust the status for that.
 func (m *model) restartIsOrdered() bool {
-	since, requested := m.memory.Leaderless.Since, m.want.RestartedAt
-	return !since.IsZero() && requested.Sub(since) >= time.Minute && !requested.After(m.now)
+	requested := m.want.RestartedAt
+	return requested.Sub(m.outage.lastConfirmed) >= time.Minute && !requested.After(m.now)
 }

@@ -12,7 +12,7 @@ import (
 
 func TestReadyWaitsForSecurity(t *testing.T) {
 	pending := func(r Finding) change { return func(o *Observation) { o.Security.Pending = r } }
-	moving, tooOld := Finding{Reason: v1alpha1.ReasonMoving}, Finding{Reason: v1alpha1.ReasonImageTooOld, Stalled: true}
+	moving, clockWrong := Finding{Reason: v1alpha1.ReasonMoving}, Finding{Reason: v1alpha1.ReasonClockWrong, Stalled: true}
 	wasReady := func(o *Observation) { o.Memory.Ready = true }
 	run(t, map[string]row{
 		"a change of the spec is waited for": {o: quiet(pending(moving)), reason: v1alpha1.ReasonMoving},
@@ -21,10 +21,10 @@ func TestReadyWaitsForSecurity(t *testing.T) {
 			reason: v1alpha1.ReasonUpToDate, actions: []Action{WriteSecrets{}},
 		},
 		"an image without TLS stalls, also after an upgrade of the operator": {
-			o: quiet(pending(tooOld), wasReady), reason: v1alpha1.ReasonImageTooOld, stalled: true,
+			o: quiet(pending(clockWrong), wasReady), reason: v1alpha1.ReasonClockWrong, stalled: true,
 		},
 		"but not while a newer one is rolled out": {
-			o: build(3, 0, pending(tooOld), upgrade(2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
+			o: build(3, 0, pending(clockWrong), upgrade(2)), reason: v1alpha1.ReasonReplacing, actions: evict(0),
 		},
 	})
 }

@@ -93,8 +93,8 @@ func (o Observation) needsResize(c Claim) bool {
 	return (tooSmall || back) && bound && inUse && o.resizeRequested()
 }
 
-// resizeRequested reports whether storage.size applies to existing PVCs. For a quorum created by an
-// older operator it applies only after it is edited, so that an operator upgrade resizes nothing.
+// resizeRequested reports whether storage.size applies to existing PVCs. If the stored Baseline has a
+// size, it applies only after it is edited.
 func (o Observation) resizeRequested() bool {
 	found := o.Memory.SpecSize
 	if o.Identity != nil && o.Identity.Baseline != nil {

@@ -128,7 +128,7 @@ func TestGrownByHandThenLost(t *testing.T) {
 	}
 }
 
-// The Baseline records what the spec meant to an earlier operator, until the spec is first edited.
+// The Baseline records the size with which the PVCs were found, until the spec is first edited.
 func TestUpgradeFindsOtherNumbers(t *testing.T) {
 	o := quiet(sized(2*gi), func(o *Observation) { o.Identity.Baseline, o.Memory.SpecSize, o.Memory.SpecVoters = nil, 2*gi, 1 })
 	note := func(f Baseline) []Action { return []Action{RecordBaseline{"u-identity", f}} }

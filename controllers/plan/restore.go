@@ -23,6 +23,11 @@ type Restore struct {
 	History    string
 	Specific   bool // spec.restore names a history, a time or an offset
 	ValidUntil time.Time
+	// MayStartEmpty is true for ifEmpty: StartEmpty.
+	MayStartEmpty bool
+	// SkipsOwnLocation is true if the restore cannot list the location of spec.backup, because that needs
+	// another cloud identity than spec.restore.from.
+	SkipsOwnLocation bool
 }
 
 // Restored is what members report about the origin of their data. It is zero if they were not restored.
@@ -123,6 +128,8 @@ func restoring(o Observation) (Step, bool) {
 			"add it again or, to start empty, delete this MetadataQuorum and that PVC. %s", claim.Name, retainFirst)
 	case pod == nil && !accountsCurrent(o):
 		return wait(v1alpha1.ReasonRestoring, "waiting for the ServiceAccount of the restore")
+	case pod == nil && NeverStarted(o): // ifEmpty may have changed since the identity record was created
+		return unadoptedVolumes(o)
 	case pod == nil:
 		return Step{}, false
 	case pod.Hash != want.Hash || pod.Revision != o.Revision.Name && revisionStored(o):
@@ -156,7 +163,7 @@ func notRestored(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	keep := "remove spec.restore"
-	if o.Backup.Wanted { // without spec.restore, the manifest would start empty after a disaster
+	if o.Backup.Wanted { // without spec.restore, the manifest would stall after a disaster
 		keep = setLatest
 	}
 	return stall(v1alpha1.ReasonNotRestored, "the quorum runs on existing PVCs, which are not from the point in spec.restore; "+

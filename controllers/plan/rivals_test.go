@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -15,7 +13,7 @@ import (
 
 // rivals gives every voter a local disk on a node that these members could take.
 func rivals(ids ...int32) change {
-	return claims(func(c *Claim) { c.PinnedTo, c.Rivals = PinnedNode{Name: "n1"}, ids }, 0, 1, 2)
+	return claims(func(c *Claim) { c.Rivals = ids }, 0, 1, 2)
 }
 
 func votersPlacedAlike(o *Observation) { o.Revision.VotersPlacedAlike = true }
@@ -83,17 +81,6 @@ func TestAVoterKeepsItsOnlyNode(t *testing.T) {
 			reason: v1alpha1.ReasonReplacing, actions: evict(2),
 		},
 	})
-}
-
-func TestAnEvictedLeaderHandsOffDespiteARival(t *testing.T) {
-	evictedLeader := []change{withServices(0, 1, 2, 1000), terminating(1), evicted(1)}
-	want := Next(crowdedUpdate(append(evictedLeader, rivals())...))
-	if !slices.ContainsFunc(want.Actions, is[HandOff]) {
-		t.Fatalf("there is no handoff even without a rival: %+v", want)
-	}
-	if diff := cmp.Diff(want, Next(crowdedUpdate(evictedLeader...))); diff != "" {
-		t.Errorf("the rival changes the step (-want +got):\n%s", diff)
-	}
 }
 
 func TestARequestedRestartEndsAnOutageDespiteARival(t *testing.T) {

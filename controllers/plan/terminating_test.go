@@ -1,8 +1,8 @@
 package plan
 
 import (
+	"slices"
 	"testing"
-	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
@@ -31,19 +31,14 @@ func reselect(id int32) SelectPod {
 	return a
 }
 
-func earlyHandoff(from int32, to ...int32) HandOff {
-	h := handOffFrom(from, to...)
-	h.LeaderTerminating = true
-	return h
-}
-
 func TestATerminatingPodLeavesItsServicesWhileAnotherMemberLeads(t *testing.T) {
 	const stopping = v1alpha1.ReasonMemberTerminating
 	pause := want(func(w *Want) { w.Paused = true })
 	run(t, map[string]row{
 		"a follower":  {o: quiet(behindServices, terminating(2)), reason: stopping, actions: []Action{deselect(2)}},
 		"an observer": {o: quiet(behindServices, terminating(1000)), reason: stopping, actions: []Action{deselect(1000)}},
-		"only once":   {o: quiet(behindServices, deselected(2)), reason: stopping},
+		"not the leader, which hands off by itself": {o: quiet(behindServices, terminating(1)), reason: stopping},
+		"only once": {o: quiet(behindServices, deselected(2)), reason: stopping},
 		"also with only external access": {
 			o:      quiet(func(o *Observation) { o.External.Wanted = true }, terminating(2)),
 			reason: stopping, actions: []Action{deselect(2)},
@@ -62,7 +57,7 @@ func TestATerminatingPodLeavesItsServicesWhileAnotherMemberLeads(t *testing.T) {
 		},
 		"it returns when it is elected": {
 			o:      quiet(behindServices, deselected(1)),
-			reason: v1alpha1.ReasonHandingOff, actions: []Action{reselect(1), earlyHandoff(1, 0, 2)},
+			reason: stopping, actions: []Action{reselect(1)},
 		},
 		"even while paused": {
 			o: quiet(behindServices, deselected(1), pause), reason: v1alpha1.ReasonPaused, actions: []Action{reselect(1)},
@@ -70,55 +65,11 @@ func TestATerminatingPodLeavesItsServicesWhileAnotherMemberLeads(t *testing.T) {
 	})
 }
 
-func TestATerminatingLeaderIsAskedOnceToHandOff(t *testing.T) {
-	const stopping, handing = v1alpha1.ReasonMemberTerminating, v1alpha1.ReasonHandingOff
-	drained := func(changes ...change) Observation {
-		return quiet(append([]change{behindServices, terminating(1)}, changes...)...)
-	}
-	oldest := pods(func(p *Pod) { p.Started = now.Add(-2 * time.Hour) }, 2)
-	aborted := func(ago time.Duration) change {
-		return func(o *Observation) { o.Handoff = &Handoff{ID: "h", From: 1, FromEpoch: 7, Ended: now.Add(-ago)} }
-	}
-	justReplaced := func(o *Observation) {
-		o.Want.DNSCacheTTL = time.Minute
-		pods(func(p *Pod) { p.Replacement, p.AddressSince = true, now }, 0, 2)(o)
-	}
-
-	run(t, map[string]row{
-		"to the voter that has run longest": {
-			o: drained(oldest, logEnd(99, 2)), reason: handing, actions: []Action{earlyHandoff(1, 2, 0)},
-		},
-		"unless it lags": {
-			o: drained(oldest, lagging(300*time.Millisecond, 2)), reason: handing, actions: []Action{earlyHandoff(1, 0, 2)},
-		},
-		"or is terminating": {o: drained(oldest, deselected(2)), reason: handing, actions: []Action{earlyHandoff(1, 0)}},
-		"without a wait for DNS caches": {
-			o: drained(justReplaced), reason: handing, actions: []Action{earlyHandoff(1, 0, 2)},
-		},
-		"also if an earlier handoff has failed": {
-			o: drained(aborted(time.Minute)), reason: handing, actions: []Action{earlyHandoff(1, 0, 2)},
-		},
-		"also beside the clone of a PVC": {
-			o: drained(cloned(1000)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
-			actions: []Action{earlyHandoff(1, 0, 2)},
-		},
-		"not again":              {o: drained(aborted(0)), reason: stopping},
-		"not if all voters stop": {o: drained(deselected(0), deselected(2)), reason: stopping},
-		"not without Services":   {o: quiet(terminating(1)), reason: stopping},
-		"not while it hands off": {
-			o:      drained(func(o *Observation) { o.Handoff = &Handoff{ID: "h", From: 1, FromEpoch: 7, Running: true} }),
-			reason: handing,
-		},
-	})
-}
-
-func TestTheEarlyHandoffOfAnEvictedLeaderDoesNotInterruptTheTrial(t *testing.T) {
-	requested := func(o *Observation) {
-		o.Handoff = &Handoff{ID: "7-8", From: 2, To: 1, FromEpoch: 7, Succeeded: true, Requested: true}
-	}
-	after := func(eviction Observation) Observation {
-		return onTrial(behindServices, leader(1), requested, func(o *Observation) {
-			o.Memory = Remember(eviction)
+func TestTheHandoffOfAnEvictedLeaderDoesNotInterruptTheTrial(t *testing.T) {
+	afterEviction := func(requested bool) Observation {
+		return onTrial(behindServices, leader(1), func(o *Observation) {
+			o.Handoff = &Handoff{ID: "7-8", From: 2, To: 1, FromEpoch: 7, Succeeded: true, Requested: requested}
+			o.Memory = Remember(onTrial(behindServices, terminating(2), evicted(2)))
 			o.View.Epoch++
 		})
 	}
@@ -126,13 +77,18 @@ func TestTheEarlyHandoffOfAnEvictedLeaderDoesNotInterruptTheTrial(t *testing.T) 
 	again.Epoch++
 
 	run(t, map[string]row{
-		"the request follows the eviction": {
-			o:      after(onTrial(behindServices, terminating(2), evicted(2))),
-			reason: v1alpha1.ReasonHandingOff, actions: []Action{again},
-		},
-		"a user's request was first": {
-			o:      after(onTrial(behindServices, terminating(2), evicted(2), requested)),
-			reason: v1alpha1.ReasonLeaderTrialInterrupted, stalled: true,
-		},
+		"its own":  {o: afterEviction(false), reason: v1alpha1.ReasonHandingOff, actions: []Action{again}},
+		"a user's": {o: afterEviction(true), reason: v1alpha1.ReasonLeaderTrialInterrupted, stalled: true},
 	})
+}
+
+// A stopping member runs on for its delay, so its Pod may be ready and its log current.
+func TestAStoppingVoterIsNeitherCountedNorASuccessor(t *testing.T) {
+	o := quiet(behindServices, terminating(2))
+	if got := Contributing(o); !slices.Equal(got, []int32{0, 1}) {
+		t.Errorf("the contributing voters are %v, want 0 and 1", got)
+	}
+	if got := successors(o, member{id: 1}, func(member) bool { return true }); len(got) != 1 || got[0].NodeID != 0 {
+		t.Errorf("the successors are %+v, want only voter 0", got)
+	}
 }

@@ -64,7 +64,7 @@ func TestLeaderTrial(t *testing.T) {
 			o: onTrial(ledFor(time.Hour), func(o *Observation) { o.View.Epoch++ }), reason: v1alpha1.ReasonLeaderTrial,
 		},
 		"so does the loss of the status": {o: onTrial(func(o *Observation) { o.Memory = Memory{} }), reason: v1alpha1.ReasonLeaderTrial},
-		"an update that an older operator began has a trial": {
+		"an update whose stable revision is unknown has a trial": {
 			o: onTrial(stable(""), notStarted), reason: v1alpha1.ReasonLeaderTrial,
 		},
 		"and is not taken for a revert, which would hand off early": {

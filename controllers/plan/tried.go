@@ -8,7 +8,7 @@ import (
 )
 
 // This file records which revisions may have failed, so that an outage does not spread them. It records health and not failure,
-// because an older operator or CRD drops what it does not know, and a missing record must mean a refusal. See ADR 53.
+// because the status can be lost, and a missing record must mean a refusal. See ADR 53.
 
 // failsAfter is how long a member may run unready or behind under a leader before that counts against its revision.
 const failsAfter = time.Minute

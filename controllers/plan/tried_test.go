@@ -41,7 +41,7 @@ func TestOnlyARevisionThatMayHaveFailedIsRefused(t *testing.T) {
 		"a voter was, beside a good canary":   {refused: true, before: func(m *model) { cut(m, 2, 65) }},
 		"the canary has crashed":              {refused: true, before: func(m *model) { m.crash(m.pods[1000]) }},
 		"it has crashed between reconciles":   {refused: true, before: func(m *model) { m.pods[1000].Restarts++ }},
-		"an older operator wrote the status":  {refused: true, before: func(m *model) { m.memory.HealthyRevisions = nil }},
+		"the status has lost the record":      {refused: true, before: func(m *model) { m.memory.HealthyRevisions = nil }},
 		"the status was lost":                 {refused: true, before: func(m *model) { m.memory = Memory{} }},
 		"the update has been stalled for days": {refused: true, before: func(m *model) {
 			cut(m, 1000, 1)

@@ -9,18 +9,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-func TestEveryReleasedStatusOfAnUpdateIsReadAndWrittenBack(t *testing.T) {
+func TestEveryStatusOfAnUpdateIsReadAndWrittenBack(t *testing.T) {
 	held := new(int32(1))
 	for name, test := range map[string]struct {
 		status v1alpha1.RolloutStatus
 		phase  Phase
 	}{
-		"before 0.6.0":             {phase: Rolling},
+		"an empty status":          {phase: Rolling},
 		"no update":                {status: v1alpha1.RolloutStatus{StableRevision: "b", PreviousRevision: "a"}, phase: Rolling},
 		"a held voter":             {status: v1alpha1.RolloutStatus{HeldVoter: held}, phase: Holding},
 		"one that leads by chance": {status: v1alpha1.RolloutStatus{HeldVoter: held, EvictedEpoch: 7}, phase: Holding},
 		"a trial":                  {status: v1alpha1.RolloutStatus{HeldVoter: held, TrialStarted: true}, phase: OnTrial},
-		"a trial of 0.6.0":         {status: v1alpha1.RolloutStatus{StableRevision: "a", TrialStarted: true}, phase: OnTrial},
 		"a requested hand-back":    {status: v1alpha1.RolloutStatus{HandBackRequested: true}, phase: HandBackRequested},
 		"a successful one":         {status: v1alpha1.RolloutStatus{HandBackRequested: true, HandBackSucceeded: true}, phase: HandedBack},
 	} {

@@ -53,7 +53,7 @@ func sharedCluster(t *testing.T) *quorumtest.Cluster {
 	return shared.cluster
 }
 
-// docs/go.md shows this call.
+// doc.go shows this call.
 func startWithWebhooks(t testing.TB, config string) *quorumtest.Cluster {
 	cluster := quorumtest.StartWith(t, quorumtest.Options{
 		CRDDirectoryPaths:     []string{filepath.Join(config, "crd", "bases")},

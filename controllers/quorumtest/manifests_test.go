@@ -19,6 +19,7 @@ import (
 	ctrlclient "sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/access"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
 	"github.com/kraft-operator/kraft-operator/internal/testing/need"
 )
@@ -70,7 +71,7 @@ func TestEveryDocumentedManifestRuns(t *testing.T) {
 			t.Parallel()
 			mq := parse(t, manifest)
 			if bucketToRestore(mq) != "" {
-				mq.Spec.Restore = nil // as the failure in TestAwaitReadyNamesTheFieldThatCannotRun advises
+				mq.Spec.Backup, mq.Spec.Restore = nil, nil // as the failure in TestAwaitReadyNamesTheFieldThatCannotRun advises
 			}
 			if observers := mq.Spec.Observers.Replicas; observers != nil {
 				*observers = min(*observers, 2) // more would only cost time
@@ -81,6 +82,12 @@ func TestEveryDocumentedManifestRuns(t *testing.T) {
 				claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 				claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
 				needs = append(needs, claim)
+			}
+			for _, user := range access.Users(mq.Spec.Security) {
+				if name := user.PasswordSecretName; name != nil {
+					password := map[string]string{access.PasswordKey: "chosen"}
+					needs = append(needs, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: *name}, StringData: password})
+				}
 			}
 
 			cluster.AwaitReady(t, create(t, mq, needs...))
@@ -93,14 +100,16 @@ func TestAwaitReadyNamesTheFieldThatCannotRun(t *testing.T) {
 	t.Parallel()
 	cluster := sharedCluster(t)
 	fields := map[string]string{
-		`spec: {paused: true}`:                                                                                      "spec.paused",
-		`spec: {podTemplate: {spec: {hostNetwork: true}}}`:                                                          "spec.hostNetwork",
-		`spec: {podTemplate: {spec: {priorityClassName: absent}}}`:                                                  "PriorityClass",
-		`spec: {podTemplate: {spec: {schedulingGates: [{name: example.com/gate}]}}}`:                                "schedulingGates",
-		`spec: {podTemplate: {spec: {containers: [{name: quorum, envFrom: [{configMapRef: {name: variables}}]}]}}}`: "/not-mounted",
-		`spec: {security: {mode: TLS, serverCertificateSecretName: absent}}`:                                        "spec.security.serverCertificateSecretName",
-		`spec: {restore: {from: {url: "file:///orders", claimName: absent}}}`:                                       "spec.restore.from.claimName",
-		`spec: {security: {mode: TLS}, external: {type: Gateway, host: example.com, gateway: {name: public}}}`:      "spec.external",
+		`spec: {paused: true}`:                                                                                 "spec.paused",
+		`spec: {podTemplate: {spec: {hostNetwork: true}}}`:                                                     "spec.hostNetwork",
+		`spec: {podTemplate: {spec: {priorityClassName: absent}}}`:                                             "PriorityClass",
+		`spec: {podTemplate: {spec: {schedulingGates: [{name: example.com/gate}]}}}`:                           "schedulingGates",
+		`spec: {security: {mode: TLS, serverCertificateSecretName: absent}}`:                                   "spec.security.serverCertificateSecretName",
+		`spec: {restore: {from: {url: "file:///orders", claimName: absent}}}`:                                  "spec.restore.from.claimName",
+		`spec: {security: {mode: TLS}, external: {type: Gateway, host: example.com, gateway: {name: public}}}`: "spec.external",
+
+		// With TLS, the operator's own access file would win.
+		`spec: {security: {mode: Plain}, podTemplate: {spec: {containers: [{name: quorum, envFrom: [{configMapRef: {name: variables}}]}]}}}`: "/not-mounted",
 	}
 	for _, manifest := range documentedManifests(t) {
 		if field := bucketToRestore(parse(t, manifest)); field != "" {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -48,25 +46,15 @@ func TestAClientConnectsWithTLSAndThroughALoadBalancer(t *testing.T) {
 	t.Parallel()
 	cluster := sharedCluster(t)
 	mq := create(t, parse(t, `spec: {security: {mode: TLS}, external: {type: LoadBalancer, port: 443}}`))
-	cluster.AwaitReady(t, mq)
 
-	// docs/go.md shows these lines.
-	var secret corev1.Secret
-	if err := cluster.Client.Get(t.Context(), types.NamespacedName{Namespace: mq.Namespace, Name: mq.Name + "-user-app"}, &secret); err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(file, secret.Data["client.properties"], 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c, err := client.Load(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Dial = cluster.Dial
-
+	c := cluster.Connect(t, mq)
 	put(t, c)
 	put(t, &client.Client{Dial: cluster.Dial, Security: c.Security, Bootstrap: []string{mq.Status.External.Bootstrap}})
+}
+
+func TestConnectReachesAQuorumWithoutTLS(t *testing.T) {
+	t.Parallel()
+	put(t, sharedCluster(t).Connect(t, create(t, parse(t, `spec: {security: {mode: Plain}}`))))
 }
 
 // A listener on :8080 would disturb other tests on this machine, so this one takes the ports only on
@@ -93,7 +81,7 @@ func TestAQuorumRunsWhileAnotherProgramHasItsPorts(t *testing.T) {
 
 	mq := create(t, parse(t, `spec: {voters: {replicas: 3}}`))
 	cluster.KillLeader(t, mq)
-	put(t, &client.Client{Dial: cluster.Dial, Bootstrap: []string{mq.Status.Bootstrap}})
+	put(t, cluster.Connect(t, mq))
 	if address := addressOfFirstPod(mq.Namespace); last.Less(address) {
 		t.Errorf("the Pod has the address %s, whose ports were free", address)
 	}

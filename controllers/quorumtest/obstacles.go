@@ -46,7 +46,7 @@ func (c *Cluster) obstacle(ctx context.Context, mq *v1alpha1.MetadataQuorum) str
 	}
 
 	var certificate string
-	if s := mq.Spec.Security; s != nil && s.Mode != nil && *s.Mode != v1alpha1.ModePlain {
+	if s := mq.Spec.Security; s != nil && s.ModeOrDefault() != v1alpha1.ModePlain {
 		certificate = c.missing(ctx, mq, "spec.security.serverCertificateSecretName", "Secret", s.ServerCertificateSecretName)
 	}
 	return cmp.Or(c.restoreObstacle(ctx, mq), certificate, c.podObstacle(ctx, mq), conditionObstacle(mq))
@@ -73,8 +73,11 @@ func conditionObstacle(mq *v1alpha1.MetadataQuorum) string {
 // restoreObstacle checks the locations that a new quorum must read before it starts.
 func (c *Cluster) restoreObstacle(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 	restore, backup := mq.Spec.Restore, mq.Spec.Backup
-	if restore == nil || meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped) {
+	switch {
+	case meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped), restore == nil && backup == nil:
 		return ""
+	case restore == nil: // the operator checks that it holds no backup
+		return c.locationObstacle(ctx, mq, "spec.backup", &backup.BackupLocation)
 	}
 
 	var ofSource, ofBackup string
@@ -92,8 +95,8 @@ func (c *Cluster) restoreObstacle(ctx context.Context, mq *v1alpha1.MetadataQuor
 
 func (c *Cluster) locationObstacle(ctx context.Context, mq *v1alpha1.MetadataQuorum, field string, l *v1alpha1.BackupLocation) string {
 	if l.ClaimName == nil && !mayBeLocal(mq, l.Endpoint) {
-		return fmt.Sprintf("%[1]s.url: spec.restore must read this bucket, but Pods reach only this machine; "+
-			"remove spec.restore, or set %[1]s.endpoint to an S3 server at 127.0.0.1", field)
+		return fmt.Sprintf("%[1]s.url: a new quorum must read this bucket, but Pods reach only this machine; "+
+			"remove spec.backup and spec.restore, or set %[1]s.endpoint to an S3 server at 127.0.0.1", field)
 	}
 	return cmp.Or(
 		c.missing(ctx, mq, field+".claimName", "PersistentVolumeClaim", l.ClaimName),

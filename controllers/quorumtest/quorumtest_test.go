@@ -55,7 +55,7 @@ func TestDisruptionsDoWhatTheySay(t *testing.T) {
 			if third := *mq.Status.Leader; third.Epoch <= second.Epoch {
 				t.Errorf("the leader was %+v, and after RollingUpdate is %+v", second, third)
 			}
-			conn, err := cluster.Node.Dial(t.Context(), "tcp", mq.Name+"-0."+mq.Name+"-peers.default.svc:9092") // the dialer of earlier releases
+			conn, err := cluster.Node.Dial(t.Context(), "tcp", mq.Name+"-0."+mq.Name+"-peers.default.svc:9092") // the manual promises this method
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -65,7 +65,7 @@ func addAllVersions(scheme *runtime.Scheme) error {
 func TestTheAPIServerCallsTheTestsWebhooks(t *testing.T) {
 	t.Parallel()
 	cluster := sharedCluster(t)
-	// docs/go.md shows these two lines.
+	// doc.go shows these two lines.
 	hooks := cluster.WebhookInstallOptions
 	server := webhook.NewServer(webhook.Options{Host: hooks.LocalServingHost, Port: hooks.LocalServingPort, CertDir: hooks.LocalServingCertDir})
 

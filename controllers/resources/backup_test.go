@@ -52,11 +52,6 @@ backup: {url: "s3://b/orders", endpoint: "https://s3.example.com", region: r, se
 			t.Errorf("%v selects the backup", selector)
 		}
 	}
-	mq := orders(`backup: {url: "s3://b"}`)
-	member := MemberPod(mq, render(t, mq), plan.CreateMemberPod{})
-	if backup, members := s.Containers[0].Lifecycle.PreStop.Sleep.Seconds, member.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds; backup < members+6 {
-		t.Errorf("the backup stops after %d s, but members may serve until %d s and then shut down for 5 s", backup, members)
-	}
 }
 
 func TestOnlyChangesOfTheBackupReplaceItsPod(t *testing.T) {

@@ -191,6 +191,7 @@ func Parked(as plan.ParkReason, at time.Time) string {
 
 // parkedAs parses the value of AnnotationParked. If the value is unknown, a voter's PVC counts as
 // replaced, so that the operator never deletes it: it may hold the only copy of some data.
+// Stored PVCs may have the value "true", so unknown values must stay readable.
 func parkedAs(nodeID int32, value string) (plan.ParkReason, time.Time) {
 	as, since, _ := strings.Cut(value, " ")
 	at, err := time.Parse(time.RFC3339, since)

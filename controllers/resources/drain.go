@@ -12,7 +12,7 @@ import (
 )
 
 // closedMinAvailable is the minAvailable of a closed PDB. No pool has that many Pods, so the PDB stays closed while its pool
-// grows. With any other value, a user or an older operator has opened the PDB, and its annotations no longer count.
+// grows. With any other value, a user has opened the PDB, and its annotations no longer count.
 const closedMinAvailable = 1000
 
 // ClosedUntil returns the deadline of a PDB that CloseBudget has closed, and zero for any other.

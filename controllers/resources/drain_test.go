@@ -27,7 +27,7 @@ func TestAClosedPDBKeepsItsOrdinaryValue(t *testing.T) {
 	}
 }
 
-// An older operator overwrites minAvailable, and leaves the annotations.
+// A user overwrites minAvailable, and leaves the annotations.
 func TestLeftoverAnnotationsDoNotRelaxAPDB(t *testing.T) {
 	pdb := budget(orders(`{}`), v1alpha1.PoolVoters, 2)
 	CloseBudget(pdb, time.Unix(1e9, 0))

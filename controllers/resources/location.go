@@ -38,8 +38,8 @@ func DescribeLocation(l *v1alpha1.BackupLocation) string {
 
 var urlCredentials = regexp.MustCompile(`s3://([^/\s]*|[^/\s]*:\S*)@`)
 
-// HideCredentials removes the keys from URLs of the form s3://KEY:SECRET@BUCKET in a text. The CRD of 0.3.0 accepted
-// such URLs, so they may be stored.
+// HideCredentials removes the keys from URLs of the form s3://KEY:SECRET@BUCKET in a text. A stored spec may have
+// such a URL.
 func HideCredentials(text string) string {
 	return urlCredentials.ReplaceAllString(text, "s3://hidden@")
 }

@@ -40,6 +40,9 @@ func secretMetadata(mq *v1alpha1.MetadataQuorum, secret string) customMetadata {
 	if mq.Spec.Security == nil || !strings.HasPrefix(secret, access.UserSecret(mq.Name, "")) {
 		return customMetadata{}
 	}
+	if access.IsDefaultAdmin(mq.Name, mq.Spec.Security, secret) { // an annotation may copy it to other namespaces
+		return customMetadata{}
+	}
 	return metadataOf(mq.Spec.Security.UserSecrets)
 }
 

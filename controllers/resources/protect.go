@@ -23,7 +23,7 @@ const (
 	neverDeleted = "Delete=false"
 )
 
-// Protected reports whether a PVC is protected from pruning. PVCs of older operators are not.
+// Protected reports whether a PVC is protected from pruning. A stored PVC may not be.
 func Protected(claim metav1.Object) bool {
 	options := optionsOf(claim)
 	return claim.GetLabels()[instanceLabel] != claim.GetLabels()[v1alpha1.LabelQuorum] &&

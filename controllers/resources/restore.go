@@ -38,6 +38,9 @@ func RestoreWanted(mq *v1alpha1.MetadataQuorum) *plan.Restore {
 	want := &plan.Restore{
 		Hash:     hashOf(location, restoreArgs(mq), OwnLocation(mq), storeAccess(mq)),
 		Specific: r.History != nil || r.ToTime != nil || r.ToOffset != nil,
+
+		MayStartEmpty:    r.IfEmpty != nil && *r.IfEmpty == v1alpha1.IfEmptyStartEmpty,
+		SkipsOwnLocation: restoresFromElsewhere(mq) && OwnLocation(mq) == nil,
 	}
 	var toTime time.Time
 	var toOffset int64
@@ -99,16 +102,22 @@ func RestorePod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod, 
 // OwnLocation returns spec.backup's location if a restore from another one must list it, so that the new quorum reuses
 // none of its offsets. It returns nil if the location needs another cloud identity, because a Pod has only one.
 func OwnLocation(mq *v1alpha1.MetadataQuorum) *v1alpha1.BackupLocation {
-	from, backup := mq.Spec.Restore.From, mq.Spec.Backup
-	if from == nil || backup == nil || DescribeLocation(from) == DescribeLocation(&backup.BackupLocation) {
+	if !restoresFromElsewhere(mq) {
 		return nil
 	}
+	from, backup := mq.Spec.Restore.From, mq.Spec.Backup
 	if identity := backup.ServiceAccountAnnotations; len(identity) > 0 && !maps.Equal(identity, from.ServiceAccountAnnotations) {
 		return nil
 	}
 	own := backup.BackupLocation
 	own.EncryptionSecretName = nil // a listing needs no key
 	return &own
+}
+
+// restoresFromElsewhere reports whether spec.restore and spec.backup have different locations.
+func restoresFromElsewhere(mq *v1alpha1.MetadataQuorum) bool {
+	from, backup := mq.Spec.Restore.From, mq.Spec.Backup
+	return from != nil && backup != nil && DescribeLocation(from) != DescribeLocation(&backup.BackupLocation)
 }
 
 // storeAccess returns spec.backup.podTemplate. It is empty if that is not set, or is invalid, which BackedUp reports.

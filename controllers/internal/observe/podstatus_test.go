@@ -42,7 +42,7 @@ func TestAFormatPodIsJudgedByItsLastExit(t *testing.T) {
 		"between two runs":       {state: backsOff, want: "Succeeded"},
 		"during the next run":    {state: runs, want: "Succeeded"},
 		"failed, and runs again": {runs, corev1.ContainerStateTerminated{ExitCode: 1, Message: foreign}, "Failed " + foreign},
-		"an old release's log":   {runs, corev1.ContainerStateTerminated{ExitCode: 1, Message: "quorum: " + foreign + "\n"}, "Failed " + foreign},
+		"the end of the log":     {runs, corev1.ContainerStateTerminated{ExitCode: 1, Message: "quorum: " + foreign + "\n"}, "Failed " + foreign},
 	} {
 		pod := corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
 			{Name: "quorum", State: c.state, LastTerminationState: corev1.ContainerState{Terminated: &c.last}},

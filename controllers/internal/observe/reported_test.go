@@ -108,7 +108,7 @@ func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 
 func TestSecurityThatNeedsAUserStallsWithAnEvent(t *testing.T) {
 	for _, p := range []access.Plan{
-		{Reason: v1alpha1.ReasonImageTooOld},
+		{Reason: v1alpha1.ReasonClockWrong},
 		{Reason: v1alpha1.ReasonInvalidSecret},
 		{Reason: v1alpha1.ReasonCertificateExpired},
 		{Reason: v1alpha1.ReasonMoving, Overdue: true},

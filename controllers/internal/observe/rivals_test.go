@@ -2,14 +2,17 @@ package observe
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -17,7 +20,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// Voter 0 is outdated and runs on node n1. Observer 1000 has no node.
+// Voter 0 is outdated and runs on node n1. Node n2 is in the same zone, and n3 in another. Observer 1000 has no node.
 func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 	const host, zone = corev1.LabelHostname, corev1.LabelTopologyZone
 	const quorum = "labelSelector: {matchLabels: {kraft-operator.io/quorum: orders}}"
@@ -27,6 +30,7 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 	}
 	all := func(pod string) string { return "podTemplate: {spec: {" + pod + "}}" }
 	required := all(apart(host, quorum))
+	byZone := all(apart(zone, quorum))
 	observers := func(pod string) string { return "observers: {" + all(pod) + "}" }
 	tolerant := all(apart(host, quorum) + ", tolerations: [{key: dedicated, operator: Exists}]")
 
@@ -42,12 +46,13 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, spec                string // before defaults to spec
 		voterVolume, observerVolume string // the voter's defaults to one on n1
-		tainted                     bool
+		tainted, neighborTainted    bool
+		nodesHidden                 bool
 		change                      func(*plan.Observation)
 		rival, repelled             bool
 	}{
 		"required anti-affinity":         {spec: required, rival: true},
-		"by zone":                        {spec: all(apart(zone, quorum)), rival: true},
+		"by zone":                        {spec: byZone, rival: true},
 		"only the observer's":            {spec: observers(apart(host, voters)), rival: true},
 		"only the voter's":               {spec: required + ", " + observers("priorityClassName: low"), rival: true},
 		"the observer has no Pod yet":    {spec: required, change: func(o *plan.Observation) { o.Pods = o.Pods[:1] }, rival: true},
@@ -55,22 +60,31 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 		"admission adds the toleration":  {spec: required, tainted: true, rival: true},
 		"it still has the dropped terms": {before: required, change: func(o *plan.Observation) { o.Pods[1].Revision = o.Pods[0].Revision }, rival: true},
 
+		"a zonal volume":                      {spec: required, voterVolume: "a", rival: true},
+		"a network volume":                    {spec: required, voterVolume: "network", rival: true},
+		"a zonal volume, by zone":             {spec: byZone, voterVolume: "a", rival: true},
+		"its disk is elsewhere in the zone":   {spec: byZone, voterVolume: "a", observerVolume: "n2", rival: true},
+		"it selects another node of the zone": {spec: byZone + ", " + observers("nodeSelector: {pool: readers}"), voterVolume: "a", rival: true},
+		"no Nodes are readable":               {spec: required, nodesHidden: true, rival: true},
+
 		"only the old voter has the dropped terms": {before: required, repelled: true},
 
-		"the default spreading":        {},
-		"the observer has a node":      {spec: required, change: func(o *plan.Observation) { o.Pods[1].Node = "n2" }},
-		"terms within each pool":       {spec: all(apart(host, quorum+", matchLabelKeys: [kraft-operator.io/pool]"))},
-		"terms for other quorums":      {spec: all(apart(host, "labelSelector: {}, mismatchLabelKeys: [kraft-operator.io/quorum]"))},
-		"terms for another program":    {spec: all(apart(host, "labelSelector: {matchLabels: {app: kafka}}"))},
-		"terms for another namespace":  {spec: all(apart(host, quorum+", namespaces: [other]"))},
-		"a topology that n1 lacks":     {spec: all(apart("rack", quorum))},
-		"a zonal volume":               {spec: required, voterVolume: "a"},
-		"a network volume":             {spec: required, voterVolume: "network"},
-		"the observer's disk is on n2": {spec: required, observerVolume: "n2"},
-		"it selects other nodes":       {spec: required + ", " + observers("nodeSelector: {pool: readers}")},
-		"only voters tolerate a taint": {spec: tolerant + ", " + observers("priorityClassName: low"), tainted: true},
-		"it is larger than the node":   {spec: required + ", " + observers("containers: [{name: quorum, resources: {requests: {cpu: 64}}}]")},
-		"its PVC is parked":            {spec: required, change: func(o *plan.Observation) { o.Claims[1].Parked = true }},
+		"the default spreading":                     {},
+		"the observer has a node":                   {spec: required, change: func(o *plan.Observation) { o.Pods[1].Node = "n2" }},
+		"terms within each pool":                    {spec: all(apart(host, quorum+", matchLabelKeys: [kraft-operator.io/pool]"))},
+		"terms for other quorums":                   {spec: all(apart(host, "labelSelector: {}, mismatchLabelKeys: [kraft-operator.io/quorum]"))},
+		"terms for another program":                 {spec: all(apart(host, "labelSelector: {matchLabels: {app: kafka}}"))},
+		"terms for another namespace":               {spec: all(apart(host, quorum+", namespaces: [other]"))},
+		"a topology that n1 lacks":                  {spec: all(apart("rack", quorum))},
+		"its disk is in another zone":               {spec: byZone, observerVolume: "n3"},
+		"it selects another zone":                   {spec: byZone + ", " + observers("nodeSelector: {pool: far}")},
+		"its node in the zone is tainted":           {spec: byZone + ", " + observers("nodeSelector: {pool: readers}"), neighborTainted: true},
+		"no Nodes are readable, and no terms apply": {nodesHidden: true},
+		"the observer's disk is on n2":              {spec: required, observerVolume: "n2"},
+		"it selects other nodes":                    {spec: required + ", " + observers("nodeSelector: {pool: readers}")},
+		"only voters tolerate a taint":              {spec: tolerant + ", " + observers("priorityClassName: low"), tainted: true},
+		"it is larger than the node":                {spec: required + ", " + observers("containers: [{name: quorum, resources: {requests: {cpu: 64}}}]")},
+		"its PVC is parked":                         {spec: required, change: func(o *plan.Observation) { o.Claims[1].Parked = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scope{}
@@ -99,12 +113,19 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 				c.change(&s.Obs)
 			}
 
-			node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{host: "n1", zone: "a"}}}
-			node.Status.Allocatable = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("8")}
-			if c.tainted {
-				node.Spec.Taints = []corev1.Taint{{Key: "dedicated", Effect: corev1.TaintEffectNoSchedule}}
+			node := func(name, inZone, pool string, tainted bool) *corev1.Node {
+				n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{host: name, zone: inZone, "pool": pool}}}
+				n.Status.Allocatable = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("8")}
+				if tainted {
+					n.Spec.Taints = []corev1.Taint{{Key: "dedicated", Effect: corev1.TaintEffectNoSchedule}}
+				}
+				return n
 			}
-			reader := readerOf(node, volume(host, "n1"), volume(host, "n2"), volume(zone, "a"), network)
+			reader := readerOf(node("n1", "a", "voters", c.tainted), node("n2", "a", "readers", c.neighborTainted), node("n3", "b", "far", false),
+				volume(host, "n1"), volume(host, "n2"), volume(host, "n3"), volume(zone, "a"), network)
+			if c.nodesHidden {
+				reader = withoutNodes{reader}
+			}
 			(&Reader{Now: time.Now, APIReader: reader}).observePinnedNodes(t.Context(), s)
 
 			rival := slices.Equal(s.Obs.Claims[0].Rivals, []int32{1000})
@@ -114,4 +135,14 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withoutNodes may not get a Node.
+type withoutNodes struct{ client.Reader }
+
+func (r withoutNodes) Get(ctx context.Context, key client.ObjectKey, object client.Object, options ...client.GetOption) error {
+	if _, isNode := object.(*corev1.Node); isNode {
+		return apierrors.NewForbidden(corev1.Resource("nodes"), key.Name, nil)
+	}
+	return r.Reader.Get(ctx, key, object, options...)
 }
