@@ -67,3 +67,12 @@ func list(t *testing.T, args ...string) string {
 	}
 	return string(out)
 }
+
+// franz-go's client would add 4 MB, and a second way to retry a write. Only its messages and error codes are wanted.
+func TestNoProgramLinksAKafkaClient(t *testing.T) {
+	for _, program := range []string{".", "..", "../controllers/kubectl-quorum"} {
+		if slices.Contains(strings.Fields(list(t, "-deps", program)), "github.com/twmb/franz-go/pkg/kgo") {
+			t.Errorf("the program in %s links kgo", program)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -33,7 +34,7 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 			}
 			want := fmt.Sprintf("quorum: append: %s answers KAFKA_STORAGE_ERROR: "+
 				"its free disk space is below log.reserve.bytes=1000000, or its disk refused a write; other files fill its volume: free some space or expand the volume; "+
-				"nothing was acknowledged within 2s (0 records were appended; the outcome of 1 more is unknown)\n", c.clients)
+				"nothing was acknowledged within 2s (0 records were appended)\n", c.clients)
 			if says != want {
 				t.Errorf("\n got %swant %s", says, want)
 			}
@@ -44,5 +45,29 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 				t.Errorf("put does not give the reason first: %s", says)
 			}
 		})
+	})
+}
+
+func TestAppendStopsAtTheLineThatItNames(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1, Properties: []string{"message.max.bytes=100000"}}, func(s shell) {
+		const lines, tooLarge = 3000, 2000
+		var input strings.Builder
+		for number := 1; number <= lines; number++ {
+			value := "v"
+			if number == tooLarge {
+				value = strings.Repeat("v", 100_000)
+			}
+			fmt.Fprintf(&input, "%04d\t%s\n", number, value)
+		}
+
+		env, _, stderr := s.env(input.String(), "append")
+		code := Run(s.t.Context(), env)
+		says := stderr.String()
+		if code != 1 || !strings.Contains(says, "line 2000: MESSAGE_TOO_LARGE") || !strings.HasSuffix(says, "(1999 records were appended)\n") {
+			s.t.Errorf("got the exit code %d and %q", code, says)
+		}
+		if keys := s.want("", "list --keys-only", 0, ""); strings.Count(keys, "\n") != tooLarge-1 || !strings.HasSuffix(keys, "1999\n") {
+			s.t.Errorf("the log has %d keys, want those of the first 1999 lines", strings.Count(keys, "\n"))
+		}
 	})
 }

@@ -27,10 +27,11 @@ func TestDeleteAsksBeforeItDeletesNeighbors(t *testing.T) {
 			{args: "r --dry-run", typed: "y\n", left: all},
 			{args: "r/", typed: "n\n", left: "r-canary/a\nr-canary/b\nr.bak\n"},
 			{args: "r --yes", typed: "n\n"},
-			{args: "r -o json", typed: "n\n"},
-			{args: "r", typed: "n\n", redirect: func(e *Env) { e.Stdin = strings.NewReader("n\n") }},
-			{args: "r", typed: "n\n", redirect: func(e *Env) { e.Stdout = io.Discard }},
-			{args: "r", typed: "n\n", redirect: func(e *Env) { e.Stderr = io.Discard }},
+			{args: "r -o json --yes", typed: "n\n"},
+			{args: "r -o json", typed: "y\n", code: 1, left: all},
+			{args: "r", typed: "y\n", code: 1, left: all, redirect: func(e *Env) { e.Stdin = strings.NewReader("y\n") }},
+			{args: "r", typed: "y\n", code: 1, left: all, redirect: func(e *Env) { e.Stdout = io.Discard }},
+			{args: "r", typed: "y\n", code: 1, left: all, redirect: func(e *Env) { e.Stderr = io.Discard }},
 		} {
 			s.want(strings.ReplaceAll(all, "\n", "\tv\n"), "append", 0, "")
 			terminal, shown := openTerminal(s.t, test.typed)

@@ -65,10 +65,11 @@ func TestReleasedDataOpensIntact(t *testing.T) {
 					if diff := cmp.Diff(want, newestOf(t, c, client)); diff != "" {
 						t.Errorf("round %d: the newest records differ (-want +got):\n%s", round, diff)
 					}
-					if release.Name() != withoutGroups {
-						if got := releasedGroupOffset(t, client); got != lastGroupOffset {
-							t.Errorf("round %d: the group is at offset %d, want %d", round, got, lastGroupOffset)
-						}
+					if release.Name() == withoutGroups && round == 0 { // its snapshot has no group state
+						commitReleasedGroup(t, client, lastGroupOffset)
+					}
+					if got := releasedGroupOffset(t, client); got != lastGroupOffset {
+						t.Errorf("round %d: the group is at offset %d, want %d", round, got, lastGroupOffset)
 					}
 					record := &kgo.Record{Key: fmt.Append(nil, "later ", round), Value: []byte("x")}
 					if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {

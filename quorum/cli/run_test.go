@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/internal/testing/load"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -147,6 +148,35 @@ func TestRunNamesWhatIsWrongWithTheConfiguration(t *testing.T) {
 		c.config += ".missing"
 		c.fails("CONFIG_INVALID", c.config, "no such file")
 	})
+}
+
+func TestRunRefusesPlaintextBeyondLoopback(t *testing.T) {
+	const remedy = "listener.security.protocol.map=CLIENT:PLAINTEXT"
+	c := newContainer(t, func(v map[string]string) {
+		v["advertised.listeners"] = v["listeners"]
+		v["listeners"] = strings.Replace(v["listeners"], "CLIENT://127.0.0.1", "CLIENT://", 1)
+	})
+	c.fails("CONFIG_INVALID", c.config, "reaches CLIENT would", "--access-file", remedy)
+
+	// A start that gets to the check of the directory was permitted.
+	c.format(7, unreachable, 7)
+	text, err := os.ReadFile(c.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, start := range []struct{ line, variable, token string }{
+		{line: remedy, token: "NODE_ID_MISMATCH"},
+		{line: "config.revision=orders-1", variable: config.HostVariable, token: "NODE_ID_MISMATCH"},
+		{line: "config.revision=mine", token: "CONFIG_INVALID"},
+		{variable: config.HostVariable, token: "CONFIG_INVALID"},
+	} {
+		if err := os.WriteFile(c.config, []byte(string(text)+start.line), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		env := c.env("run", "--config", c.config, "--log-level", "error")
+		env.LookupEnv = func(name string) (string, bool) { return "", name == start.variable }
+		c.end(env, Run(t.Context(), env), start.token)
+	}
 }
 
 func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {

@@ -1,16 +1,20 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// docs/go.md shows startQuorum and its use.
+// docs/go.md shows startQuorum, its use, and printLog.
 
 // startQuorum starts an empty quorum that ends with the test, and returns its bootstrap addresses.
 func startQuorum(t *testing.T) []string {
@@ -48,6 +52,34 @@ func TestAServiceCanStartAQuorumForItsTests(t *testing.T) {
 	}
 	if e, _ := table.Get("flags/checkout"); string(e.Value) != "on" {
 		t.Errorf("the flag is %q, want on", e.Value)
+	}
+}
+
+func printLog(ctx context.Context, c *client.Client, out io.Writer) error {
+	records, err := c.OpenLog(nil, client.FromEarliest)
+	if err != nil {
+		return err
+	}
+	defer records.Close()
+
+	if _, err := records.Append(ctx, []byte("flags/checkout"), []byte("on")); err != nil {
+		return err
+	}
+	for record, err := range records.Records(ctx, client.ReadOptions{}) { // up to the end, unless you set Follow
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%s=%s\n", record.Key, record.Value)
+	}
+	return nil
+}
+
+func TestTheManualsLogAppendsAndReads(t *testing.T) {
+	putQuorumOnPath(t)
+	var out strings.Builder
+	err := printLog(t.Context(), &client.Client{Bootstrap: startQuorum(t)}, &out)
+	if want := "flags/checkout=on\n"; err != nil || out.String() != want {
+		t.Errorf("got %q and %v, want %q", out.String(), err, want)
 	}
 }
 

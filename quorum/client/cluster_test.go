@@ -127,7 +127,6 @@ func TestNewClientFollowsARestoreBesideAnOldObserver(t *testing.T) {
 	})
 }
 
-// A Log appends through franz-go, which names the cluster that it knows, and is turned away by a new one.
 func TestLogAppendsAfterARestoreAndARecovery(t *testing.T) {
 	for name, replace := range map[string]func(*testing.T, *memquorum.Quorum){
 		"a restore": func(t *testing.T, q *memquorum.Quorum) {

@@ -1,6 +1,6 @@
 package client
 
-// These types were comparable in 0.1.0 and must stay so. A new field that is a slice, a map or a func
+// These types are comparable, and programs may rely on that. A new field that is a slice, a map or a func
 // breaks that.
 var _ = []func(){
 	comparableIs[Endpoint],

@@ -40,8 +40,8 @@ func (d *cachingDialer) dial(ctx context.Context, network, address string) (net.
 
 // replace restarts a member with the operator's default waits. The cache keeps its old address for a while after it has stopped.
 func (d *cachingDialer) replace(m *memquorum.Member, cachedFor time.Duration) {
-	const preStop, podStart, minReady = 5 * time.Second, 3 * time.Second, 10 * time.Second
-	time.Sleep(preStop)
+	const untilSignal, podStart, minReady = 5 * time.Second, 3 * time.Second, 10 * time.Second
+	time.Sleep(untilSignal)
 	m.Stop()
 	d.mu.Lock()
 	d.oldUntil[m.Address(config.Client)] = time.Now().Add(cachedFor)

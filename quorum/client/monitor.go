@@ -9,10 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
-// monitor observes the requests of one Log or Table. It records the last error and the time of the last progress,
-// which the Kafka client franz-go does not expose.
-//
-// The client's own requests report their results to it (conn.receive, reader.parse). Those of franz-go are decoded by kgoConn.
+// monitor observes the requests of one Log or Table. It records the last error and the time of the last progress.
+// The requests report their results to it (conn.receive, reader.parse).
 //
 // Invariants:
 //   - pending counts the calls that wait for a member. While it is 0, no idle timeout runs.

@@ -4,12 +4,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// recordResult records the error code in the response to a write. conn calls it for the client's own requests, and kgoConn for
-// those of franz-go.
+// recordResult records the error code in the response to a write.
 func (c *monitoredConn) recordResult(resp kmsg.Response) {
 	m := c.monitor.Load()
 	if m == nil {
@@ -24,8 +22,8 @@ func (c *monitoredConn) recordResult(resp kmsg.Response) {
 				code, message = p.ErrorCode, p.ErrorMessage
 			}
 		}
-		if raft.ErrorCode(code) == record.ConditionFailed {
-			// A failed condition is a normal outcome. Do not report it as the reason for a later timeout.
+		if isRejection(check(code, message)) {
+			// The batch's caller gets a rejection. It must not become the reason for another call's timeout.
 			code = 0
 		}
 		m.attempted(code == 0)
@@ -34,7 +32,6 @@ func (c *monitoredConn) recordResult(resp kmsg.Response) {
 			c.session.wrote()
 		}
 	case *kmsg.InitProducerIDResponse:
-		// Explain an authorization failure here, because franz-go may retry it without reporting it.
 		code = r.ErrorCode
 		if raft.ErrorCode(code) == raft.ClusterAuthorization {
 			message = new(wantRole + appendingRoles)

@@ -74,7 +74,7 @@ func TestSlowLinkIsNotSilent(t *testing.T) {
 		defer log.Close()
 		ctx, cancel := log.WithSilence(t.Context(), limit)
 		defer cancel()
-		value := make([]byte, 2*sharedBatch)           // large enough to be sent in its own batch
+		value := make([]byte, 2*maxSharedBytes)        // large enough to be sent in its own batch
 		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // and cannot be compressed
 		began := time.Now()
 		offset, err := log.Append(ctx, []byte("k"), value)
@@ -169,7 +169,7 @@ func TestLargeRecordAmongOthers(t *testing.T) {
 	}
 	before := false
 	log.AppendAsync(ctx, []byte("k"), nil, func(int64, error) { before = true })
-	_, err := log.Append(ctx, []byte("k"), make([]byte, 2*sharedBatch))
+	_, err := log.Append(ctx, []byte("k"), make([]byte, 2*maxSharedBytes))
 	if err != nil || !before {
 		t.Errorf("%v; the append before it has ended: %v", err, before)
 	}

@@ -53,7 +53,7 @@ func runLoads(t *testing.T, cases map[string]loadCase) {
 var (
 	loadsA     = fetchStep{batches: batchesAt(0, "a"), end: 1}  // a whole load
 	beginsAtA  = fetchStep{batches: batchesAt(0, "a"), end: 10} // the first part of one
-	loadsOnlyZ = fetchStep{batches: batchesAt(9, "z"), end: 10}
+	loadsOnlyZ = fetchStep{batches: batchesAt(9, "z"), end: 10, scan: fromSnapshot(10, 0)}
 )
 
 // skipsToZ is a step with a gap before the log's last record.
@@ -68,8 +68,8 @@ func corruptAt(offset int64) [][]byte {
 	return [][]byte{raw}
 }
 
-func fromSnapshot(end, tombstonesFrom int64) *wire.Scan {
-	return &wire.Scan{SnapshotEnd: end, TombstonesFrom: tombstonesFrom}
+func fromSnapshot(end, tombstonesFrom int64) wire.Scan {
+	return wire.Scan{SnapshotEnd: end, TombstonesFrom: tombstonesFrom}
 }
 
 func TestTableLoadsAgainIfItCannotContinueItsLog(t *testing.T) {
@@ -88,18 +88,23 @@ func TestTableRefusesALogWhoseStartIsDeleted(t *testing.T) {
 	})
 }
 
-func TestTableJudgesAGapFromAnOldMemberByTime(t *testing.T) {
+// A recovery removes keys without tombstones, and looks like an election.
+func TestTableJudgesAGapAfterAnElectionByTime(t *testing.T) {
 	const brief, long = gapHarmlessLoading * 2 / 3, gapHarmlessLoading + time.Second
+	elected := func(s fetchStep) fetchStep {
+		s.epoch, s.scan = 2, fromSnapshot(10, 0)
+		return skipsToZ(s)
+	}
 	runLoads(t, map[string]loadCase{
-		"while it follows": {script: []fetchStep{loadsA, {from: 1, outage: brief, end: 1}, skipsToZ(fetchStep{from: 1})}, want: "a z"},
-		"after an outage":  {script: []fetchStep{loadsA, skipsToZ(fetchStep{from: 1, outage: brief}), loadsOnlyZ}, want: "z"},
+		"while it follows": {script: []fetchStep{loadsA, {from: 1, outage: brief, end: 1}, elected(fetchStep{from: 1})}, want: "a z"},
+		"after an outage":  {script: []fetchStep{loadsA, elected(fetchStep{from: 1, outage: brief}), loadsOnlyZ}, want: "z"},
 		"in a slow load": {want: "a b z", script: []fetchStep{
-			beginsAtA, {from: 1, outage: brief, batches: batchesAt(1, "b"), end: 10}, skipsToZ(fetchStep{from: 2, outage: brief}),
+			beginsAtA, {from: 1, outage: brief, batches: batchesAt(1, "b"), end: 10}, elected(fetchStep{from: 2, outage: brief}),
 		}},
-		"in an interrupted load": {script: []fetchStep{beginsAtA, skipsToZ(fetchStep{from: 1, outage: long}), loadsOnlyZ}, want: "z"},
-		"before the first key":   {script: []fetchStep{skipsToZ(fetchStep{outage: long})}, want: "z"},
+		"in an interrupted load": {script: []fetchStep{beginsAtA, elected(fetchStep{from: 1, outage: long}), loadsOnlyZ}, want: "z"},
+		"before the first key":   {script: []fetchStep{elected(fetchStep{outage: long})}, want: "z"},
 		"in a load from two members": {want: "z", script: []fetchStep{
-			beginsAtA, {from: 1, leader: 1, batches: batchesAt(1, "b"), end: 10}, skipsToZ(fetchStep{from: 2, leader: 1}), loadsOnlyZ,
+			beginsAtA, {from: 1, leader: 1, batches: batchesAt(1, "b"), end: 10}, elected(fetchStep{from: 2, leader: 1}), loadsOnlyZ,
 		}},
 	})
 }
@@ -116,9 +121,6 @@ func TestTableJudgesAGapByTheSnapshotsTombstones(t *testing.T) {
 			{from: 1, batches: batchesAt(1, "b"), end: 10, scan: fromSnapshot(4, 0)},
 			skipsToZ(fetchStep{from: 2, scan: fromSnapshot(10, 6)}), loadsOnlyZ,
 		}},
-		"there may have been a recovery": {want: "z", script: []fetchStep{
-			loadsA, skipsToZ(fetchStep{from: 1, outage: outage, epoch: 2, scan: fromSnapshot(10, 0)}), loadsOnlyZ,
-		}},
 	})
 }
 
@@ -126,7 +128,7 @@ func TestTableShowsNothingFromTheMiddleOfAGap(t *testing.T) {
 	runLoads(t, map[string]loadCase{
 		"in a snapshot": {script: []fetchStep{loadsA, {from: 1, batches: batchesAt(3, "b"), end: 10, scan: fromSnapshot(8, 0)}}, want: "a"},
 		"after a jump of the offsets": {want: "a", script: []fetchStep{
-			loadsA, {from: 1, batches: batchesAt(record.JumpUnit, "b"), end: record.JumpUnit + 2, scan: &wire.Scan{}},
+			loadsA, {from: 1, batches: batchesAt(record.JumpUnit, "b"), end: record.JumpUnit + 2},
 		}},
 	})
 }
@@ -136,12 +138,10 @@ func TestOnlyUndisturbedLoadsCountForErrReloading(t *testing.T) {
 	expired := skipsToZ(fetchStep{from: 1, scan: fromSnapshot(10, 5)})
 	afterOutage := expired
 	afterOutage.outage = time.Second
-	suspended := TableOptions{Progress: func(int64, int64) { time.Sleep(gapHarmlessLoading + time.Second) }}
 	runLoads(t, map[string]loadCase{
-		"tombstones expire":        {script: repeated(beginsAtA, expired), wantErr: ErrReloading},
-		"requests fail":            {script: repeated(beginsAtA, afterOutage), want: "z"},
-		"the member is busy":       {script: repeated(beginsAtA, fetchStep{from: 1, end: 10}, expired), want: "z"},
-		"an old member cannot say": {script: repeated(beginsAtA, skipsToZ(fetchStep{from: 1})), options: suspended, want: "z"},
+		"tombstones expire":  {script: repeated(beginsAtA, expired), wantErr: ErrReloading},
+		"requests fail":      {script: repeated(beginsAtA, afterOutage), want: "z"},
+		"the member is busy": {script: repeated(beginsAtA, fetchStep{from: 1, end: 10}, expired), want: "z"},
 	})
 }
 

@@ -19,12 +19,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/internal/testing/netlab"
 )
 
+// withoutTLS is the section of docs/standalone.md whose first block replaces the creation of the certificates.
+const withoutTLS = "Run without TLS"
+
 func TestPageStandaloneWithTLS(t *testing.T) {
 	if !inNetlab(t) {
 		return
 	}
 	s := newSite(t)
-	// The machines reboot after the migration, with a new member, with a backup, and after the restore.
+	// The machines reboot after the first start, with a new member, with a backup, and after the restore.
 	rebootBefore := []string{"scp quorum.env q-3:", "quorum voter remove", ">good-time", "quorum recover"}
 	for _, b := range blocksOf(t, "standalone.md", "") {
 		if len(rebootBefore) > 0 && strings.Contains(b.script, rebootBefore[0]) {
@@ -33,11 +36,12 @@ func TestPageStandaloneWithTLS(t *testing.T) {
 				s.wantAnonymousRead(member, "the listener requires TLS")
 			}
 		}
-		if !strings.HasSuffix(b.place(), ", without TLS") {
+		if b.section != withoutTLS {
 			s.follow(b)
 		}
 	}
 	s.wantAnonymousRead("q-0", "the listener requires TLS")
+	s.terminals["q-0"].paste(t, "stop\n{ quorum run --config quorum.properties 2>&1 || true; } | grep 'pass --access-file'\n")
 	if len(rebootBefore) > 0 {
 		t.Errorf("no block of the page has %q", rebootBefore[0])
 	}
@@ -48,16 +52,50 @@ func TestPageStandaloneWithoutTLS(t *testing.T) {
 		return
 	}
 	s := newSite(t)
+	s.createWithoutTLS()
 	for _, b := range blocksOf(t, "standalone.md", "") {
 		if strings.HasPrefix(b.script, b.place()+"\nstop") { // as after a new login, which leaves the processes running
 			b.script = b.place() + "\nenv -i PATH=\"$PATH\" bash -e <<'LOGIN'\n. ./quorum.env\n" + b.script + "LOGIN\n"
 		}
-		if b.section != "TLS" && !strings.HasSuffix(b.place(), ", with TLS") {
+		if b.section != "Create a quorum" && b.section != withoutTLS && !b.needsTLS() {
 			s.follow(b)
 		}
 	}
 	s.wantAnonymousRead("q-0", "hello")
-	s.terminals["workstation"].paste(t, "{ quorum handoff 2>&1 || true; } | grep 'run this command on q-0'\n")
+}
+
+func TestPageStandaloneTurnsTLSOn(t *testing.T) {
+	if !inNetlab(t) {
+		return
+	}
+	s := newSite(t)
+	migration := s.createWithoutTLS()
+	s.wantAnonymousRead("q-0", "hello")
+
+	for _, b := range migration {
+		s.follow(b)
+	}
+	for _, member := range s.reboot() {
+		s.wantAnonymousRead(member, "the listener requires TLS")
+	}
+}
+
+// createWithoutTLS follows the page's first section without TLS, and returns the blocks that turn it on.
+func (s *site) createWithoutTLS() (migration []block) {
+	s.t.Helper()
+	sections := map[string][]block{}
+	for _, b := range blocksOf(s.t, "standalone.md", "") {
+		sections[b.section] = append(sections[b.section], b)
+	}
+
+	for _, b := range sections["Create a quorum"] {
+		if b.needsTLS() {
+			migration = append(migration, b)
+			b = sections[withoutTLS][0]
+		}
+		s.follow(b)
+	}
+	return append(migration, sections[withoutTLS][1:]...)
 }
 
 func TestPageStandaloneUnit(t *testing.T) {
@@ -108,6 +146,8 @@ func (b block) place() string {
 	line, _, _ := strings.Cut(b.script, "\n")
 	return line
 }
+
+func (b block) needsTLS() bool { return strings.HasSuffix(b.place(), ", with TLS") }
 
 // site has the machines of docs/standalone.md. Each has its own network namespace, home directory and /var/lib, and all share /mnt.
 type site struct {

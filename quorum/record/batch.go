@@ -100,7 +100,7 @@ func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional !
 func (h Header) HasDeleteHorizon() bool { return h.Attributes&attrDeleteHorizon != 0 }
 
 // TimestampBound returns a time that no record of the batch exceeds. That is math.MaxInt64 if the producer has left
-// MaxTimestamp unset, which leaders before 0.6.0 did not correct.
+// MaxTimestamp unset, as in some stored batches.
 func (h Header) TimestampBound() int64 {
 	unset := h.MaxTimestamp == noTimestamp || (h.MaxTimestamp < h.BaseTimestamp && !h.HasDeleteHorizon())
 	if unset && h.HasRecords() {

@@ -50,12 +50,12 @@ type Control struct {
 	Sum    uint32
 	Summed bool
 	// TombstonesFrom may be set in a SnapshotFooter that has a Sum. No tombstone from this offset on has expired. It is stored in a
-	// tagged field that Kafka and earlier releases ignore.
+	// tagged field that Kafka ignores.
 	TombstonesFrom *int64
 
 	// Epoch is set in the LeaderChange that starts an epoch, and is 0 if absent. It repeats the epoch from
 	// the batch's header, which the CRC does not cover, in a place that the CRC does cover. It is stored
-	// in a tagged field that Kafka and earlier releases ignore.
+	// in a tagged field that Kafka ignores.
 	Epoch raft.Epoch
 
 	GroupRecords []GroupRecord  // in a LeaderChange that carries consumer group state

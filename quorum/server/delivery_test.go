@@ -115,6 +115,7 @@ func TestDelivery(t *testing.T) {
 	plans := map[string]deliveryPlan{
 		"distant": {sender: leaderOfThree, rate: freeLink, tables: 150, roundTrips: []time.Duration{40 * ms}, ownRates: unlimited, size: 100 << 10, writes: 1},
 		"slow":    {sender: leaderOfThree, rate: freeLink, tables: 80, roundTrips: near, ownRates: []memnet.Rate{5 * mbit}, size: 500 << 10, writes: 1},
+		"near":    {sender: leaderOfThree, rate: slowLink, tables: 50, roundTrips: near, ownRates: unlimited, size: 100 << 10, writes: 1},
 		"full":    {sender: leaderOfThree, rate: slowLink, tables: 20, roundTrips: near, ownRates: unlimited, size: largeSize, writes: 2},
 	}
 	for name, p := range plans {

@@ -37,7 +37,7 @@ const (
 const (
 	podStart     = 2 * time.Second
 	minReady     = 10 * time.Second
-	preStop      = 5 * time.Second
+	untilSignal  = 5 * time.Second // after minReady; members lack the operator's longer shutdown delay
 	longestDrain = 30 * time.Second
 )
 
@@ -252,7 +252,7 @@ func (f *updatedFleet) update() {
 		if isObserver {
 			reconnected = time.Now().Add(f.reconnectTime())
 		}
-		time.Sleep(minReady + preStop)
+		time.Sleep(minReady + untilSignal)
 
 		stale, atVoters := f.takeStaleness(), f.standbys(members[:3])
 		f.t.Logf("%s: stopped in %v, with a staleness of %v, and %d standbys at voters", m.Host, stop, stale, atVoters)

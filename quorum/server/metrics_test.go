@@ -89,9 +89,15 @@ func TestMetricsAreDocumented(t *testing.T) {
 		c.leader()
 		c.rewrite(0) // they have a snapshot
 		for _, m := range c.members {
-			for line := range strings.Lines(c.scrape(m)) {
-				if head := typeLine.FindStringSubmatch(strings.TrimSpace(line)); head != nil && !listsMetric(string(text), head[1], head[2]) {
-					t.Errorf("docs/metrics.md does not have %s, a %s", head[1], head[2])
+			scraped := c.scrape(m)
+			for line := range strings.Lines(scraped) {
+				head := typeLine.FindStringSubmatch(strings.TrimSpace(line))
+				if head == nil {
+					continue
+				}
+				deprecated := strings.Contains(scraped, "# HELP "+head[1]+" Deprecated:")
+				if listed := listsMetric(string(text), head[1], head[2]); listed == deprecated {
+					t.Errorf("docs/metrics.md has %s, a %s: %t, want %t", head[1], head[2], listed, !deprecated)
 				}
 			}
 		}

@@ -65,7 +65,7 @@ func TestOnlyMarkedRequestsForTheEndAreRelayed(t *testing.T) {
 	})
 }
 
-// withoutEndRequest hides that a CONTROLLER listener serves ListOffsets, which it does not before 0.8.0.
+// withoutEndRequest hides that a CONTROLLER listener serves ListOffsets, as Apache Kafka's does not.
 type withoutEndRequest struct{ net.Conn }
 
 func (c withoutEndRequest) Read(p []byte) (int, error) {
@@ -77,7 +77,7 @@ func (c withoutEndRequest) Read(p []byte) (int, error) {
 }
 
 func TestMemberKeepsOneConnectionForRelayedRequests(t *testing.T) {
-	for name, want := range map[string]raft.ErrorCode{"this release": raft.NoError, "an older leader": raft.OffsetNotAvailable} {
+	for name, want := range map[string]raft.ErrorCode{"our leader": raft.NoError, "Kafka's leader": raft.OffsetNotAvailable} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var dials atomic.Int32

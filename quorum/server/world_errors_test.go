@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -23,7 +22,7 @@ func (w *world) checkError(ctx context.Context, call string, err error) {
 	rejection, rejected := errors.AsType[*client.Error](err)
 	undecided := errors.Is(err, client.ErrUnknownOutcome) && rejected && rejection.Code == client.CodeConditionFailed
 
-	if !idleTimeout && !undecided && !errors.Is(err, client.ErrClosed) && !errors.Is(err, errBehindTimeout) {
+	if !idleTimeout && !undecided && !errors.Is(err, client.ErrClosed) {
 		w.errorf("%s has ended early: %v", call, err)
 	}
 }
@@ -31,23 +30,6 @@ func (w *world) checkError(ctx context.Context, call string, err error) {
 func isPastDeadline(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ok && !time.Now().Before(deadline)
-}
-
-var errBehindTimeout = errors.New("an earlier append has timed out")
-
-// markIfBehindTimeout adds errBehindTimeout to the error of an AppendAsync that fails together with
-// an earlier one whose context has ended.
-func (a *worldApp) markIfBehindTimeout(ctx context.Context, err error) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	switch {
-	case err == nil:
-	case isPastDeadline(ctx):
-		a.appendTimedOut = time.Now()
-	case a.appendTimedOut.Equal(time.Now()):
-		return fmt.Errorf("%w: %w", errBehindTimeout, err)
-	}
-	return err
 }
 
 // isRefusal reports whether a connection was refused or closed. That ends an OpenTable without

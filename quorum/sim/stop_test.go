@@ -65,13 +65,8 @@ var stopBugs = []planted{
 		arrange: frequentStops,
 	},
 	{
-		name: "the stay after a handoff ignores the timeout", within: 100, finds: []string{"StopsInTime"},
-		edits:   []edit{{"replica/stop.go", "return min(r.succession.stayUntil,", "if BUG {\nreturn r.succession.stayUntil\n}\nreturn min(r.succession.stayUntil,"}},
-		arrange: frequentStops,
-	},
-	{
-		name: "a former leader campaigns during its stay", within: 100, finds: []string{"NeverLeadsAgain"},
-		edits:   []edit{{"raft/node.go", "!n.hold.Elections && !n.stopping()", "!n.hold.Elections && (!n.stopping() || (BUG && n.stopped))"}},
+		name: "a leader shuts its core down to hand off during its delay", within: 100, finds: []string{"RunsDuringDelay"},
+		edits:   []edit{{"replica/stop.go", "if e.Delay == 0 && (", "if (BUG || e.Delay == 0) && ("}},
 		arrange: frequentStops,
 	},
 	{

@@ -1,6 +1,6 @@
 package status
 
-// These types were comparable in 0.1.0 and must stay so. A new field that is a slice, a map or a func
+// Programs may compare these types, so they must stay comparable. A new field that is a slice, a map or a func
 // breaks that.
 var _ = []func(){
 	comparableIs[Disk],

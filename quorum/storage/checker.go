@@ -30,7 +30,7 @@ func OutOfPlace(format string, args ...any) error {
 // previous batch ended and epoch is that batch's epoch; a negative value means unknown.
 //
 // The epoch can only change at the LeaderChange that each leader writes first. That record repeats its
-// epoch under the CRC, unless Kafka or a release before 0.3.0 wrote it.
+// epoch under the CRC, unless Kafka wrote it, or it is stored in data format 1 or 2.
 func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 	switch {
 	case offset >= 0 && b.BaseOffset != offset:

@@ -8,8 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Two small files record facts about a member that its log cannot be relied on to show. Earlier releases
-// ignore them.
+// Two small files record facts about a member that its log cannot be relied on to show. A stored
+// directory may lack them.
 
 // OpaqueFile is an empty file that exists if the member last ran with topic.mode=opaque. RecoverQuorum
 // needs it, because it has no configuration.

@@ -84,7 +84,7 @@ func (l *Log) Trim() error {
 
 // seal removes the preallocated zeros from the last segment and syncs it, so that a crash cannot bring
 // them back. That includes zeros that an earlier process trimmed. Once another segment follows,
-// earlier releases and Kafka would treat such zeros as corruption.
+// Kafka would treat such zeros as corruption.
 func (l *Log) seal() error {
 	if l.prealloc.end == 0 && (l.o.Preallocate == 0 || l.prealloc.none) {
 		return nil

@@ -75,7 +75,7 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
-// Leaders before 0.6.0 stored batches whose producer had left the largest timestamp unset.
+// A stored log may have batches whose producer has left the largest timestamp unset.
 func TestSearchByTimeFindsBatchesWithoutALargestTimestamp(t *testing.T) {
 	for _, unset := range []int64{-1, 0} {
 		d := open(t, formatted(t), opts)

@@ -9,8 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Two members introduce themselves when they connect. A peer that sends no introduction, such as Kafka
-// or release 0.1.0, gets none.
+// Two members introduce themselves when they connect. A peer that sends no introduction, such as Kafka,
+// gets none.
 func TestMembersIntroduceThemselves(t *testing.T) {
 	who := func(id raft.NodeID) *Introduction {
 		return &Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{15: byte(id)}}, Port: 9093, Fingerprint: Fingerprint{Next: int64(id % 2), CRC: uint32(id % 2 * 77)}}

@@ -14,7 +14,7 @@ import (
 const poolTag = memberTag + 1
 
 // warmupTag accompanies poolTag while a member of the pool has a ReaderLoad.Warmup. It holds that
-// value for every member, in the same order. Older releases require loads of exactly loadSize.
+// value for every member, in the same order.
 const warmupTag = memberTag + 4
 
 // warmupSize is the encoded size of a ReaderLoad.Warmup: milliseconds as int32.

@@ -28,11 +28,11 @@ func TestPoolCarriesWarmupsApartFromTheLoads(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, pool)
 	}
 
-	var older kmsg.Tags
+	var withoutWarmup kmsg.Tags
 	loads, _ := findTagNumber(&tags, poolTag)
-	older.Set(poolTag, loads)
-	if got := readPool(&older); len(loads) != 24 || !slices.Equal(got, plain) {
-		t.Errorf("the field of older releases has %d bytes with %+v, want 24 with %+v", len(loads), got, plain)
+	withoutWarmup.Set(poolTag, loads)
+	if got := readPool(&withoutWarmup); len(loads) != 24 || !slices.Equal(got, plain) {
+		t.Errorf("the pool's own field has %d bytes with %+v, want 24 with %+v", len(loads), got, plain)
 	}
 
 	tags.Set(warmupTag, []byte{0, 0, 1, 0, 0})

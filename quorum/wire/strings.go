@@ -18,7 +18,7 @@ func hasLongString(req kmsg.Request, size int) bool {
 }
 
 // shortened returns a copy of a response in which every string is cut to MaxString. Requests have no longer strings, but a message
-// that quotes one can be longer, and so can a name that an earlier release has stored.
+// that quotes one can be longer, and so can a stored name.
 func shortened(resp kmsg.Response) kmsg.Response {
 	return shortenedValue(reflect.ValueOf(resp)).Interface().(kmsg.Response)
 }

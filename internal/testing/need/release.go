@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// PreviousCommit is the commit of release version.Oldest. hack/tools/released reads this line.
+const PreviousCommit = "1368ef2d"
+
 // Release returns the path of the program "manager" or "quorum" of an earlier commit, which
 // hack/tools/released builds once. If the clone lacks that commit, it ends the test as Missing does.
 func Release(ctx context.Context, t T, commit, name string) string {

@@ -15,7 +15,7 @@ import (
 )
 
 // Check compares the current names with the lines of a file. With update, it adds the new names to the file. It never removes a
-// line: delete one by hand only if its name was in no release.
+// line: delete one by hand, once the previous release has announced that its name goes.
 func Check(t testing.TB, file string, current []string, update bool) {
 	t.Helper()
 	recorded := map[string]bool{}

@@ -28,8 +28,11 @@ func widePrefixHint(prefix string, neighbors []string) string {
 	if len(neighbors) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%q also matched %s outside %q, such as %q; end the prefix with / to match only that folder",
-		prefix, program.Plural(len(neighbors), "key"), prefix+"/", neighbors[0])
+	return describeNeighbors(prefix, neighbors) + "; end the prefix with / to match only that folder"
+}
+
+func describeNeighbors(prefix string, neighbors []string) string {
+	return fmt.Sprintf("%q also matched %s outside %q, such as %q", prefix, program.Plural(len(neighbors), "key"), prefix+"/", neighbors[0])
 }
 
 // neighborsQuestion names the neighbors, which must be sorted. A neighboring folder takes one line.

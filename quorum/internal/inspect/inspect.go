@@ -243,7 +243,7 @@ func parseState(b []byte) (any, error) {
 		return s, exact(b, storage.PlainQuorumState(election, s.Version, voters))
 	}
 	want := storage.EncodeQuorumState(election, s.Version, voters)
-	if !bytes.HasSuffix(b, []byte(" ")) { // earlier releases did not pad the file
+	if !bytes.HasSuffix(b, []byte(" ")) { // a stored file may lack the padding
 		want = bytes.TrimRight(want, " ")
 	}
 	return s, exact(b, want)

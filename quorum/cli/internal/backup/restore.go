@@ -33,7 +33,7 @@ const (
 
 var (
 	// ErrEmpty means that a complete listing of the location found no object.
-	ErrEmpty = errors.New("the location is empty")
+	ErrEmpty = errors.New("the location is empty") // the operator matches this text
 	// ErrFormatted means that the directory already belongs to a quorum that was not restored.
 	ErrFormatted = errors.New("already formatted, and not by a restore: a restore needs an empty directory")
 )

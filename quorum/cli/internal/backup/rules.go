@@ -71,7 +71,7 @@ func refuseEmptyLocation(s *selection) error {
 	case s.objects == 0:
 		return ErrEmpty
 	case len(s.histories) == 0:
-		return fmt.Errorf("the location holds no complete backup, only objects such as %s: check the URL", s.example)
+		return fmt.Errorf("the location holds no complete backup, only objects such as %s: check the URL", s.example) // the operator matches this text
 	default:
 		return nil
 	}

@@ -22,7 +22,7 @@ const accessFile = "/access/access.properties"
 // secure gives all members access files.
 func (q *Quorum) secure() {
 	q.authority = must(identity.NewAuthority(q.ClusterID, time.Now()))
-	account := identity.Account{Role: identity.Append, Keys: must(identity.KeysOf(Password))}
+	account := identity.Account{Role: identity.Append, Keys: must(identity.KeysOf(Password)), WritePrefix: q.options.WritePrefix}
 	access := identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{User: account}}
 	for _, m := range q.Members {
 		m.AccessFile = accessFile

@@ -63,7 +63,7 @@ func (ctl *Control) Load() error {
 func (ctl *Control) LogStart() {
 	loaded := ctl.files.Load()
 	if loaded == nil {
-		ctl.Log.Warn("Started without TLS, so every client has full access; to turn it on, pass --access-file, or set spec.security on Kubernetes")
+		ctl.Log.Warn("Started without TLS, so every client has full access; to turn it on, pass --access-file, or set spec.security.mode on Kubernetes")
 		return
 	}
 	plainClients := loaded.PlainClients || loaded.Step != identity.StepTLS

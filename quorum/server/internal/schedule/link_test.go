@@ -46,7 +46,7 @@ func (n *network) start(d *download, in lane) {
 
 func (n *network) step() {
 	n.assignTurns(n.now, largeLane)
-	for ; len(n.waiting) > 0 && n.hasRoom(int(n.waiting[0].size)); n.waiting = n.waiting[1:] {
+	for ; len(n.waiting) > 0 && n.hasRoom(n.now, int(n.waiting[0].size)); n.waiting = n.waiting[1:] {
 		n.start(n.waiting[0], largeLane)
 	}
 	var moving, rest []*download
@@ -150,5 +150,40 @@ func TestReceiversAdvanceWhileVotersFillTheLink(t *testing.T) {
 	}
 	if share := float64(voters[0].got+voters[1].got) / (3 * megabyte * took.Seconds()); share < 2.0/3 {
 		t.Errorf("the voters got %.2f of the link, want at least two thirds", share)
+	}
+}
+
+func TestOnlyLargeResponsesBeginWithAMegabyte(t *testing.T) {
+	for size, want := range map[int]int{MediumBytes: 4, 100 << 10: 10} {
+		var l link
+		admitted := 0
+		for ; l.hasRoom(0, size); admitted++ {
+			l.add(0, laneOf(size))
+		}
+		if admitted != want {
+			t.Errorf("%d responses of %d bytes begin together, want %d", admitted, size, want)
+		}
+	}
+}
+
+func TestLargeResponsesBeginSmallAfterAVoterHasWaited(t *testing.T) {
+	const size = 100 << 10
+	waited := raft.Instant(0).Add(maxRound)
+	for after, want := range map[time.Duration]int{time.Second: 2, slowFor: 10} {
+		var l link
+		voter := l.add(0, voterLane)
+		voter.begin(size, func() int64 { return 0 })
+		voter.delivered = func() int64 { return size / 2 }
+		l.measure(waited)
+		l.setPhase(waited, voter, ended)
+		voter.delivered = func() int64 { return size }
+		l.measure(waited.Add(maxRound))
+		admitted, now := 0, waited.Add(after)
+		for ; l.hasRoom(now, size); admitted++ {
+			l.add(now, largeLane)
+		}
+		if admitted != want {
+			t.Errorf("%d responses begin together %v after a slow transfer to a voter, want %d", admitted, after, want)
+		}
 	}
 }

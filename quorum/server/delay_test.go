@@ -1,12 +1,15 @@
 package server
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 // successorOf returns the other member that leads now. Unlike leader, it does not wait for all members to be ready.
@@ -37,6 +40,13 @@ func TestALeaderThatStopsStillNamesItsSuccessor(t *testing.T) {
 			t.Errorf("member %d names the leader %d, want its successor %d", old.ID, got, successor)
 		}
 
+		if !slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(old.ID) }) {
+			t.Errorf("the stopping member %d has left the metadata: %+v", old.ID, metadata.Brokers)
+		}
+		if h := c.status(old).Handoff; h == nil || h.Phase != status.Succeeded || h.ID != "" {
+			t.Errorf("the handoff is %+v, want one that has succeeded without a request", h)
+		}
+
 		request := produce(build(t, -1, -1, -1, 1), -1).(pinned).Request.(*kmsg.ProduceRequest)
 		request.Version = 10
 		p := producer.request("app", request).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
@@ -46,7 +56,8 @@ func TestALeaderThatStopsStillNamesItsSuccessor(t *testing.T) {
 	})
 }
 
-func TestHowLongAMemberStaysForItsClients(t *testing.T) {
+func TestHowLongAMemberRunsOnAfterItsSignal(t *testing.T) {
+	delay := []string{"shutdown.delay.ms=15000"}
 	handOff := func(ago time.Duration) func(*cluster, *testMember) {
 		return func(c *cluster, leader *testMember) {
 			c.lead(c.others(leader)[0])
@@ -62,10 +73,17 @@ func TestHowLongAMemberStaysForItsClients(t *testing.T) {
 	}{
 		"a leader":             {voters: 3, want: 2 * time.Second},
 		"without clients":      {voters: 3, noClients: true},
-		"without a successor":  {voters: 1},
-		"with a short timeout": {voters: 3, properties: []string{"shutdown.timeout.ms=500"}, want: 500 * time.Millisecond},
-		"just after a handoff": {voters: 3, before: handOff(500 * time.Millisecond), want: 1500 * time.Millisecond},
+		"the only voter":       {voters: 1},
+		"with a short timeout": {voters: 3, properties: []string{"shutdown.timeout.ms=500"}, want: 250 * time.Millisecond},
+		"just after a handoff": {voters: 3, before: handOff(500 * time.Millisecond), want: 2 * time.Second},
 		"long after a handoff": {voters: 3, before: handOff(2 * time.Second)},
+
+		"a delay of zero":             {voters: 3, properties: []string{"shutdown.delay.ms=0"}},
+		"a short delay":               {voters: 3, properties: []string{"shutdown.delay.ms=250"}, want: 250 * time.Millisecond},
+		"a delay without clients":     {voters: 3, properties: delay, noClients: true, want: 15 * time.Second},
+		"a follower's delay":          {voters: 3, properties: delay, before: handOff(time.Minute), want: 15 * time.Second},
+		"a delay and a short timeout": {voters: 3, properties: append(delay, "shutdown.timeout.ms=500"), want: 15 * time.Second},
+		"the only voter's delay":      {voters: 1, properties: delay},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -89,7 +107,7 @@ func TestHowLongAMemberStaysForItsClients(t *testing.T) {
 	}
 }
 
-func TestAStayingLeaderDelaysNoWriteAndIsNotElectedAgain(t *testing.T) {
+func TestAStoppingLeaderDelaysNoWriteAndIsNoSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		old := c.leader()
@@ -115,6 +133,53 @@ func TestAStayingLeaderDelaysNoWriteAndIsNotElectedAgain(t *testing.T) {
 		writeAfterStopOf(second) // the first leader still runs, and votes for the third voter
 		if third := c.successorOf(second); third == old {
 			t.Errorf("the stopping member %d leads again", third.ID)
+		}
+	})
+}
+
+func TestAStoppingVoterCampaignsIfOnlyItHasTheLastWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "shutdown.delay.ms=15000")
+		old := c.leader()
+		writer := c.client()
+		old.Signal()
+		time.Sleep(time.Second)
+
+		second := c.successorOf(old)
+		behind := slices.DeleteFunc(c.others(old), func(m *testMember) bool { return m == second })[0]
+		c.killMember(behind)
+		c.append(writer, keyed("last", "v"))
+		c.killMember(second)
+		behind.Start()
+
+		time.Sleep(5 * time.Second)
+		if s := c.status(behind); s == nil || s.Role != "Leader" {
+			t.Errorf("member %d has not taken over from the stopping voter: %+v", behind.ID, s)
+		}
+	})
+}
+
+func TestALeaderWithoutASuccessorLeadsOnUntilOneReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "shutdown.delay.ms=15000")
+		leader := c.leader()
+		stopping, returning := c.others(leader)[0], c.others(leader)[1]
+		writer := c.client()
+		c.killMember(returning)
+		stopping.Signal()
+		time.Sleep(3 * time.Second)
+
+		leader.Signal()
+		time.Sleep(3 * time.Second)
+		c.append(writer, keyed("k", "v"))
+		if s := c.status(leader); s.Role != "Leader" || s.Handoff != nil {
+			t.Errorf("the leader is %s after the handoff %+v, want it to lead on without one", s.Role, s.Handoff)
+		}
+
+		returning.Start()
+		time.Sleep(3 * time.Second)
+		if got := c.successorOf(leader); got != returning {
+			t.Errorf("member %d leads, want %d", got.ID, returning.ID)
 		}
 	})
 }

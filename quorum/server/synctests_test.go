@@ -1,5 +1,0 @@
-//go:build synctests
-
-package server
-
-func init() { kgoMayBlockInBubble = true }
