@@ -34,9 +34,6 @@ func newProducer(addresses []string, w workload, more ...kgo.Opt) (client, error
 	if w.faults {
 		options = append(options, quickTimeouts...)
 	}
-	if w.overhead > 0 {
-		options = append(options, kgo.RequestTimeoutOverhead(w.overhead))
-	}
 	kafka, err := kgo.NewClient(append(options, more...)...)
 	return producer{kafka}, err
 }

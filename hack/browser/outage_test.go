@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,12 +51,32 @@ func TestWithoutALeaderThePageNamesVotersThatDoNotRespond(t *testing.T) {
 				}
 			}
 
+			if row := page.text("#voters details:nth-child(1) summary"); !regexp.MustCompile(`offset \d`).MatchString(row) {
+				t.Errorf("the row of the running voter is %q, want its own offset", row)
+			}
+
 			page.resize(360, 740, "light")
 			if width := value(page, `String(document.documentElement.scrollWidth)`); width != "360" {
 				t.Errorf("on a phone of 360 pixels the page is %s pixels wide", width)
 			}
 			page.picture("-" + fault.name)
 		})
+	}
+}
+
+func TestWithoutALeaderThePageShowsNoWriteRate(t *testing.T) {
+	const answer = `{"nodeID": 0, "members": [{"nodeID": 0, "status": {"nodeID": 0, "role": %q, "epoch": 1, "highWatermark": %d, "disk": {}}}]}`
+	page := showing(t, fmt.Sprintf(answer, "Leader", 0))
+	page.until(`document.querySelector("#leader").textContent === "node 0"`)
+
+	// One script shows all three answers, so that no poll comes between them.
+	script := fmt.Sprintf(`[%s, %s, %s].map(answer => {
+		for (const began = performance.now(); performance.now() === began; );
+		show(answer);
+		return document.querySelector("#rate").textContent !== "0";
+	}).slice(1).join()`, fmt.Sprintf(answer, "Leader", 0), fmt.Sprintf(answer, "Leader", 100), fmt.Sprintf(answer, "Prospective", 100))
+	if got := value(page, script); got != "true,false" {
+		t.Errorf("the page shows a rate with a leader, and then without one: %s, want true,false", got)
 	}
 }
 

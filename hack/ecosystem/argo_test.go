@@ -25,6 +25,7 @@ metadata: {name: orders, namespace: platform}
 spec:
   image: ` + firstImage + `
   voters: {replicas: 3}
+  security: {mode: Plain}
   paused: false
   storage: {size: 1Gi}
   rollout: {minReadySeconds: 2, leaderTrial: 1h}

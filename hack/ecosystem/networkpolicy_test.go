@@ -43,6 +43,8 @@ func TestNetworkPolicy(t *testing.T) {
 	r.platform.apply(r.rename(manual(t, "security.md", "policyTypes: [Ingress, Egress]")))
 	r.platform.apply(nodeLocalDNS)
 	r.install()
+	r.platform.patch("spec: {advertisedAddress: Pod}") // as the manual says, because this cluster masquerades the clients of Services
+	r.platform.awaitCondition("the members advertise their Pods", orders, "Ready")
 	r.setRoutes(route(t, "blue"))
 	r.awaitRoute("blue")
 
@@ -66,8 +68,7 @@ func TestNetworkPolicy(t *testing.T) {
 	r.awaitRoute("green")
 
 	// The rest runs through the members' Services. It comes last, because this cluster masquerades their clients.
-	const throughServices = "  advertisedAddress: Service\n"
-	r.platform.patch("spec:\n" + throughServices)
+	r.platform.patch("spec: {advertisedAddress: Service}")
 	r.platform.awaitCondition("the members advertise their Services", orders, "Ready")
 	for _, color := range []string{"blue", "green"} {
 		r.setRoutes(route(t, color))
@@ -87,7 +88,7 @@ func TestNetworkPolicy(t *testing.T) {
 	r.platform.kubectl("delete", "mq", "orders")
 	r.platform.kubectl("wait", "pod", "-l", "kraft-operator.io/quorum=orders", "--for=delete", "--timeout=5m")
 	r.platform.kubectl("delete", "pvc,secret", "-l", "kraft-operator.io/quorum=orders")
-	r.platform.apply(read(t, recipeDir+"/quorum/metadataquorum.yaml") + throughServices + strings.TrimPrefix(backup, "spec:\n"))
+	r.platform.apply(read(t, recipeDir+"/quorum/metadataquorum.yaml") + strings.TrimPrefix(backup, "spec:\n"))
 	r.platform.awaitCondition("the quorum is restored", orders, "Ready")
 	r.platform.awaitCondition("the restored quorum is backed up", orders, "BackedUp")
 	r.copySecret()

@@ -21,7 +21,8 @@ var (
 )
 
 // TestAudit is the short audit, with the current version of each library. Its outages are fixed.
-// In the first, 0.9.0 loses writes of kafkajs. After the second, 0.10.0 stops kafka-python 2.
+// If a stopped member is listed at another's address, kafkajs loses writes in the first, and
+// kafka-python 2 hangs after the second.
 func TestAudit(t *testing.T) {
 	libraries, binary := currentLibraries(t), auditedBinary(t)
 	inTurn(t, asking)

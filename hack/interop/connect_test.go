@@ -22,7 +22,7 @@ func TestKafkaConnect(t *testing.T) {
 	worker.start(t, "worker",
 		writeFile(t, "worker.properties", "bootstrap.servers="+d.bootstrap, "listeners=http://127.0.0.1:0", "plugin.discovery=service_load",
 			"key.converter="+text, "value.converter="+text, "offset.flush.interval.ms=500", "offset.storage.file.filename="+filepath.Join(dir, "offsets")),
-		writeFile(t, "source.properties", examples(t, "kafka-compatibility.md")["properties"], "connector.class=Lines$Source", "file="+writeFile(t, "in", "a", "b")),
+		writeFile(t, "source.properties", examples(t, "examples/frameworks.md")["properties"], "connector.class=Lines$Source", "file="+writeFile(t, "in", "a", "b")),
 		writeFile(t, "sink.properties", "name=out", "connector.class=Lines$Sink", "topics=__cluster_metadata", "file="+out))
 	copied := func(want string) {
 		t.Helper()

@@ -24,7 +24,7 @@ func examples(t *testing.T, page string) map[string]string {
 	return all
 }
 
-// TestExamplesOfTheClientsPage runs each program of docs/clients.md with the files of a user. It also
+// TestExamplesOfTheClientsPage runs each program of docs/examples/clients.md with the files of a user. It also
 // runs them against a plaintext quorum, without the lines that the page says to leave out. Each
 // example must read what all of them write, with values that a library would compress.
 func TestExamplesOfTheClientsPage(t *testing.T) {
@@ -51,7 +51,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 		t.Helper()
 		test := tests[i]
 		value := func(language string) string { return strings.Repeat(language, 500) }
-		text := strings.ReplaceAll(examples(t, "clients.md")[test.language], "/etc/orders", secure.userFile("dev", ""))
+		text := strings.ReplaceAll(examples(t, "examples/clients.md")[test.language], "/etc/orders", secure.userFile("dev", ""))
 		if d == plain {
 			text = login.ReplaceAllString(text, "")
 		}

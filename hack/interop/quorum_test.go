@@ -141,7 +141,6 @@ func (c *cluster) configure(m *member) {
 		fmt.Sprintf("node.id=%d", m.id),
 		"process.roles=controller",
 		"controller.listener.names=CONTROLLER",
-		"listener.security.protocol.map=CONTROLLER:PLAINTEXT",
 		"log.dirs=" + m.dir,
 	}
 	if c.dynamic {
@@ -152,7 +151,7 @@ func (c *cluster) configure(m *member) {
 	if m.kind == ours {
 		lines = append(lines, runner.Listeners(m.address), "topic.mode=opaque", fmt.Sprintf("observer.only=%t", m.observer))
 	} else {
-		lines = append(lines, "listeners=CONTROLLER://"+m.controller())
+		lines = append(lines, "listeners=CONTROLLER://"+m.controller(), "listener.security.protocol.map=CONTROLLER:PLAINTEXT")
 	}
 	if m.kind == controller {
 		lines = append(lines, "metadata.max.idle.interval.ms=20")

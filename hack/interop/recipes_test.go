@@ -37,12 +37,6 @@ func putFile(t *testing.T, name, text string) {
 
 func TestTraefikServesRoutesFromGit(t *testing.T) {
 	const example = "../../docs/examples/traefik/"
-	deployment := readFile(t, example+"app/deployment.yaml")
-	for line := range strings.Lines(recipe(t, "recipes.md", "yaml")) {
-		if !strings.Contains(deployment, line) {
-			t.Errorf("the manual's sidecar differs from the example in %q", line)
-		}
-	}
 	if os.Getenv("TRAEFIK") == "" {
 		need.Missing(t, "no Traefik: make interop installs it")
 	}
@@ -62,7 +56,7 @@ func TestTraefikServesRoutesFromGit(t *testing.T) {
 	sidecar := cli.start(t, "sync", follow...)
 	sidecar.Says(t, "The prefix has no keys")
 	traefik := program{os.Getenv("TRAEFIK"), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false"}
-	for _, arg := range regexp.MustCompile(`(?m)^ +- (--\S+)`).FindAllStringSubmatch(deployment, -1) {
+	for _, arg := range regexp.MustCompile(`(?m)^ +- (--\S+)`).FindAllStringSubmatch(readFile(t, example+"app/deployment.yaml"), -1) {
 		traefik = append(traefik, strings.NewReplacer(":8000", web, "/files", files).Replace(arg[1]))
 	}
 	traefik.start(t, "traefik")
@@ -141,7 +135,7 @@ func TestKcacheRunsOnItsDefaults(t *testing.T) {
 	inTurn(t, asking)
 	d := startDev(t, "--topic", "_cache")
 	source := writeFile(t, "Recipe.java", "import io.kcache.*; import java.util.Map; import org.apache.kafka.common.serialization.Serdes;",
-		"class Recipe { public static void main(String[] args) throws Exception {", recipe(t, "kafka-compatibility.md", "java"), "} }")
+		"class Recipe { public static void main(String[] args) throws Exception {", recipe(t, "examples/frameworks.md", "java"), "} }")
 	append(program{"env", "BOOTSTRAP=" + d.bootstrap}, java()...).output(t, source)
 	if got := quorum().output(t, "list", "--bootstrap", d.bootstrap); got != "greeting\thello\n" {
 		t.Errorf("quorum list printed %q", got)

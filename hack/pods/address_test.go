@@ -17,16 +17,16 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// TestAddressChange sets spec.advertisedAddress to Service and removes it again, with TLS and a DNS cache,
+// TestAddressChange sets spec.advertisedAddress to Service and back to Pod, with TLS and a DNS cache,
 // while every client library writes and reads. No client may get stuck, or lose a record.
 func TestAddressChange(t *testing.T) {
 	onPods(t, func(s *suite) {
 		c := s.formUnderAllLibraries("Pod")
 		c.measure("to Service", func(ctx context.Context) (string, error) {
-			return s.changeAddress(ctx, `"Service"`, s.serviceHost)
+			return s.changeAddress(ctx, "Service", s.serviceHost)
 		})
 		c.measure("back to Pod", func(ctx context.Context) (string, error) {
-			return s.changeAddress(ctx, "null", s.podHost)
+			return s.changeAddress(ctx, "Pod", s.podHost)
 		})
 		c.measure("without the Services", s.awaitNoMemberServices)
 		c.report()
@@ -43,7 +43,7 @@ func (s *suite) serviceHost(pod string) string { return fmt.Sprintf("%s.%s.svc",
 
 // changeAddress requires an ordinary rolling update, after which the metadata lists every member at its new host.
 func (s *suite) changeAddress(ctx context.Context, value string, host func(pod string) string) (string, error) {
-	result, err := s.Roll(ctx, `{"spec":{"advertisedAddress":`+value+`}}`, func(*corev1.Pod) error { return nil })
+	result, err := s.Roll(ctx, fmt.Sprintf(`{"spec":{"advertisedAddress":%q}}`, value), func(*corev1.Pod) error { return nil })
 	if err != nil {
 		return "", err
 	}

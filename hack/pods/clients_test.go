@@ -75,6 +75,18 @@ func (c *clients) startTables(count int) {
 	})
 }
 
+// watchHandshakes follows the TCP handshakes of all clients until the test ends.
+func (c *clients) watchHandshakes() *handshakes {
+	h := new(handshakes)
+	c.addRow("Any client, in a TCP handshake", h)
+	c.t.Cleanup(every(500*time.Millisecond, func() {
+		if err := h.poll(); err != nil {
+			c.t.Error(err)
+		}
+	}))
+	return h
+}
+
 func (c *clients) startUncachedLoad(ctx context.Context) (string, error) {
 	c.uncached = c.InNamespace(c.Namespace)
 	c.uncached.Name = c.Name

@@ -31,8 +31,9 @@ var (
 )
 
 // TestMaintenance takes the sample quorum through a rolling update and several drains, behind a warm DNS
-// cache, while every client library writes and reads with its default timeouts. It checks the records and
-// the order of the update. It only reports the clients' pauses, because they depend on the machine.
+// cache, while every client library writes and reads with its default timeouts. It checks the records, the
+// order of the update, and with Service that no client waits for a connection timeout. It only reports the
+// clients' pauses, because they depend on the machine.
 func TestMaintenance(t *testing.T) {
 	for _, address := range []string{"Pod", "Service"} {
 		t.Run(address, func(t *testing.T) {
@@ -42,6 +43,7 @@ func TestMaintenance(t *testing.T) {
 				if *slowProxy {
 					s.step("kube-proxy becomes slow", s.slowDownProxy)
 				}
+				dials := c.watchHandshakes()
 				c.measure("update", s.updateInOrder)
 				for round := range *drains {
 					s.step("the leader shares its node with an observer", s.moveObserverToLeader)
@@ -50,6 +52,9 @@ func TestMaintenance(t *testing.T) {
 				c.report()
 				s.step("read everything back", s.ReadBack)
 				s.step("the libraries have lost no record", c.checkLibraries)
+				if address == "Service" {
+					s.step("no client has dialed a Pod that was gone", func(context.Context) (string, error) { return dials.check() })
+				}
 			}, "libraries")
 		})
 	}

@@ -17,7 +17,7 @@ import (
 // TestAppliedAgain deletes an upgraded quorum whose user has chosen Retain during a pause, and applies its first manifest again.
 // One voter keeps it short.
 func TestAppliedAgain(t *testing.T) {
-	const spec = "{voters: {replicas: 1}, storage: {whenDeleted: Delete}, security: {mode: TLS}, rollout: {minReadySeconds: 0}}"
+	const spec = "{voters: {replicas: 1}, storage: {whenDeleted: Delete}, rollout: {minReadySeconds: 0}}"
 	onPods(t, func(s *suite) {
 		s.Name = "orders"
 		s.step("install the operator", s.Install)

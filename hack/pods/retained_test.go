@@ -13,9 +13,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
-
-	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // These steps bring one quorum back from its PVs three times. Its client writes only during the first.
@@ -123,7 +120,10 @@ func (s *suite) bindOldVolumes(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(s.patchVolumes(ctx, pvs, `{"spec":{"claimRef":null}}`), s.applyQuorum(ctx)); err != nil {
+	if err := s.patchVolumes(ctx, pvs, `{"spec":{"claimRef":null}}`); err != nil {
+		return "", err
+	}
+	if err := errors.Join(s.deleteClaimedVolumes(ctx), s.applyQuorum(ctx)); err != nil {
 		return "", err
 	}
 	if err := s.awaitMessage(ctx, "belongs to cluster "+old.Status.ClusterID); err != nil {
@@ -159,8 +159,18 @@ func (s *suite) bindOldVolumes(ctx context.Context) (string, error) {
 	return s.resumeOn(ctx, pvs)
 }
 
-// adoptAfterEmptyQuorum applies the manifest first, as a GitOps tool would.
-func (s *suite) adoptAfterEmptyQuorum(ctx context.Context) (string, error) {
+// deleteClaimedVolumes deletes the PVs that still name the namespace, such as that of a replaced voter.
+// They would stall a new quorum.
+func (s *suite) deleteClaimedVolumes(ctx context.Context) error {
+	names, err := s.KubectlOutput(ctx, "get", "pv", "-o", `jsonpath={.items[?(@.spec.claimRef.namespace=="`+s.Namespace+`")].metadata.name}`)
+	if err != nil {
+		return err
+	}
+	return s.Kubectl(ctx, append([]string{"delete", "pv"}, strings.Fields(names)...)...)
+}
+
+// adoptAfterStall applies the manifest first, as a GitOps tool would, and follows the advice of the stall.
+func (s *suite) adoptAfterStall(ctx context.Context) (string, error) {
 	old, err := s.Quorum(ctx)
 	if err != nil {
 		return "", err
@@ -172,22 +182,16 @@ func (s *suite) adoptAfterEmptyQuorum(ctx context.Context) (string, error) {
 	if err := s.applyQuorum(ctx); err != nil {
 		return "", err
 	}
-	empty, err := s.Settled(ctx, 5*time.Minute)
-	if err != nil {
+	if err := s.awaitMessage(ctx, "set spec.paused: true and run: kubectl quorum adopt -n "+s.Namespace+" "+s.Name); err != nil {
 		return "", err
 	}
-	warning := apimeta.FindStatusCondition(empty.Status.Conditions, v1alpha1.ConditionEarlierVolumesFound)
-	if warning == nil || !strings.Contains(warning.Message, "kubectl quorum adopt -n "+s.Namespace+" "+s.Name) {
-		return "", fmt.Errorf("want a condition that names the command, got %v", warning)
+	if err := s.applyQuorum(ctx, paused); err != nil {
+		return "", err
 	}
 	if out, err := s.adopt(ctx, "--dry-run"); err != nil || !strings.Contains(out, old.Status.ClusterID) {
 		return "", errors.Join(fmt.Errorf("want a dry run that shows cluster %s", old.Status.ClusterID), err)
 	}
-	next, err := s.makeWayForAdoption(ctx)
-	if err != nil {
-		return "", err
-	}
-	if err := s.Kubectl(ctx, next...); err != nil {
+	if _, err := s.adopt(ctx); err != nil {
 		return "", err
 	}
 	return s.resumeOn(ctx, pvs)

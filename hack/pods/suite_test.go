@@ -30,7 +30,7 @@ var (
 // imageVariable holds the target image of rolling updates. It is set only in the process that runs in the cluster's network.
 const imageVariable = "KRAFT_TEST_IMAGE"
 
-// sampleWithPodNames is config/samples without spec.advertisedAddress. The tests use it unless they
+// sampleWithPodNames is config/samples with advertisedAddress: Pod. The tests use it unless they
 // say otherwise, because addresses that change with each Pod are the harder case for clients.
 const sampleWithPodNames = "hack/pods/testdata/podnames"
 

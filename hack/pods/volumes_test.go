@@ -34,7 +34,7 @@ func TestVolumes(t *testing.T) {
 		s.step("replace a voter, and keep its PV", s.replaceVoter)
 		s.step("delete the namespace, and adopt the PVs", s.adoptReleased)
 		s.step("a new quorum binds the PVs, and its spec changes", s.bindOldVolumes)
-		s.step("an empty quorum forms before the PVs are adopted", s.adoptAfterEmptyQuorum)
+		s.step("the manifest is applied before the PVs are adopted", s.adoptAfterStall)
 	}, "plugin")
 }
 
@@ -69,7 +69,7 @@ func (s *suite) applyQuorum(ctx context.Context, fields ...string) error {
 apiVersion: kraft-operator.io/v1alpha1
 kind: MetadataQuorum
 metadata: {name: %[2]s, namespace: %[1]s}
-spec: {security: {mode: TLS}, rollout: {minReadySeconds: 1}, %[3]s}
+spec: {rollout: {minReadySeconds: 1}, %[3]s}
 `, s.Namespace, s.Name, strings.Join(fields, ", ")))
 }
 

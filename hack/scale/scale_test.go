@@ -56,6 +56,8 @@ func BenchmarkManyQuorums(b *testing.B) {
 	for i := range *quorums {
 		mq := quorum(i)
 		mq.Spec.Observers.Replicas = new(int32(1))
+		mq.Spec.Security = &v1alpha1.SecuritySpec{Mode: new(v1alpha1.ModePlain)} // the simulated members have no TLS
+		mq.Spec.AdvertisedAddress = new(v1alpha1.AdvertisePod)                   // as for the published figures
 		must(b, n.Create(b.Context(), mq))
 	}
 	awaitReady(b, n, *quorums)

@@ -80,13 +80,13 @@ edit_manifest() {
 	mv edited.yaml "$MANIFEST"
 }
 
-# create_quorum [FIELDS]: creates the quorum orders with TLS, these fields of the spec, and the keys that want_keys expects.
+# create_quorum [FIELDS]: creates the quorum orders with these fields of the spec, and the keys that want_keys expects.
 create_quorum() {
 	cat >orders.yaml <<YAML
 apiVersion: kraft-operator.io/v1alpha1
 kind: MetadataQuorum
 metadata: {name: orders}
-spec: {security: {mode: TLS}, ${1:-}}
+spec: {${1:-}}
 YAML
 	await_operator
 	kubectl apply -f orders.yaml
@@ -120,7 +120,6 @@ stop_writer() {
 	eventually test -e writer-stopped
 }
 
-add_admin() { kubectl patch mq orders --type merge -p '{"spec":{"security":{"users":[{"name":"ops","role":"Admin"}]}}}'; }
 save_pods() { PODS=$(pods); }
 pods() { kubectl get pod --selector $SELECTOR=orders -o jsonpath='{range .items[*]}{.metadata.uid} {.status.containerStatuses[*].state.running.startedAt}, {end}'; }
 
@@ -137,7 +136,7 @@ begin_clone_manifest() {
 apiVersion: kraft-operator.io/v1alpha1
 kind: MetadataQuorum
 metadata: {name: orders-before}
-spec: {voters: {replicas: 1}, security: {mode: TLS}, restore: {from: {endpoint: "$AWS_ENDPOINT_URL"}}}
+spec: {voters: {replicas: 1}, restore: {from: {endpoint: "$AWS_ENDPOINT_URL"}}}
 YAML
 }
 
@@ -238,7 +237,7 @@ restore_into_another_namespace() {
 	await_reason IdentityConflict
 }
 
-# add_earlier_revision: adds a revision whose keys are not sorted, as operators before 0.12.0 wrote them. Only --raw keeps their order.
+# add_earlier_revision: adds a revision whose keys are not sorted, as those of a stored revision may be. Only --raw keeps their order.
 add_earlier_revision() {
 	kubectl get controllerrevision --selector $SELECTOR=orders -o json |
 		jq -c '.items[0] | .metadata |= {name: "orders-0123456789", labels, ownerReferences} | .data |= (to_entries | reverse | from_entries)' |

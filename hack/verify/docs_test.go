@@ -149,7 +149,7 @@ func TestResourcesInDocumentsAreValid(t *testing.T) {
 				}
 			}
 			if mq.Spec.Backup != nil && mq.Spec.Restore == nil {
-				t.Errorf("%s: an example has backup but no restore, so it would start empty after a disaster", name)
+				t.Errorf("%s: an example has backup but no restore, so it would stall after a disaster", name)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,8 +26,8 @@ var update = flag.Bool("update", false, "add new names to testdata/released.txt"
 // stable are the packages that others may rely on.
 var stable = []string{"api/v1alpha1", "config/crd", "controllers/quorumtest", "quorum/client", "quorum/raft", "quorum/status"}
 
-// The names of the public packages, the fields of the resources, and the programs' configuration keys, routes, metrics and JSON keys
-// are all recorded, and none is ever removed. The package of each program checks its commands and flags.
+// The names of the public packages, the fields of the resources, and the programs' configuration keys, routes, metrics and
+// promised JSON keys are all recorded, so that none goes unnoticed. The package of each program checks its commands and flags.
 func TestReleasedNamesStay(t *testing.T) {
 	var names []string
 	add := func(kind string, lines []string) {
@@ -43,11 +44,30 @@ func TestReleasedNamesStay(t *testing.T) {
 		add("configuration", []string{key.Name})
 	}
 	add("metric", inSource(t, `"((?:quorum|kraft_operator)_[a-z0-9_]+)"`, "quorum", "controllers"))
-	add("JSON key", inSource(t, `json:"(\w+)`, "quorum/cli", "quorum/internal/inspect", "controllers/kubectl-quorum"))
+	add("JSON key", promisedJSONKeys(t))
 	for _, row := range regexp.MustCompile("(?m)^\\| `([A-Z]+ /[^`]*)` ").FindAllStringSubmatch(documents(t)[filepath.Join("docs", "http.md")], -1) {
 		add("route", row[1:]) // TestRoutesAreDocumented compares that page with the source
 	}
 	released.Check(t, "testdata/released.txt", names, *update)
+}
+
+// promisedJSONKeys lists the commands' JSON keys that are stored, or that the manual shows or has shown.
+func promisedJSONKeys(t *testing.T) []string {
+	t.Helper()
+	const tag = `json:"(\w+)`
+	stored := []string{"quorum/cli/internal/backup/object.go", "quorum/cli/internal/keyfiles", "quorum/cli/remote/records.go"} // the last in exports
+	var manual strings.Builder
+	for name, text := range documents(t) {
+		if filepath.Dir(name) == "docs" {
+			manual.WriteString(text)
+		}
+	}
+
+	recorded := released.Read(t, "testdata/released.txt")
+	shown := slices.DeleteFunc(inSource(t, tag, "quorum/cli", "quorum/internal/inspect", "controllers/kubectl-quorum"), func(key string) bool {
+		return !slices.Contains(recorded, "JSON key: "+key) && !regexp.MustCompile(`\b`+key+`\b`).MatchString(manual.String())
+	})
+	return append(shown, inSource(t, tag, stored...)...)
 }
 
 // inSource lists the first group of each match of a pattern in the Go files below the directories, without tests. A running
@@ -224,7 +244,7 @@ func TestPageOfGoPackages(t *testing.T) {
 	var tests strings.Builder
 	for _, pattern := range []string{
 		"quorum/cli/service_test.go", "controllers/quorumtest/*_test.go",
-		"hack/outside/testdata/*_test.go", "docs/examples/controller/*/*/*_test.go",
+		"hack/outside/testdata/*_test.go", "docs/examples/controller/*/*/*.go",
 	} {
 		files, _ := filepath.Glob(filepath.Join(root, pattern))
 		for _, file := range files {

@@ -3,11 +3,17 @@ package verify
 import (
 	"go/build/constraint"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	semver "k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/need"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 func fileText(t *testing.T, name string) string {
@@ -171,11 +177,19 @@ func TestEachChangeCompilesEveryBuildTag(t *testing.T) {
 	}
 }
 
-func TestTheReleaseTierUpgradesFromEveryRelease(t *testing.T) {
-	tested := fileText(t, "hack/pods/upgrade_test.go")
-	for _, release := range submatches(t, `(?m)^## (\d+\.\d+\.\d+)$`, fileText(t, "CHANGELOG.md"))[1:] { // the first is this one
-		if !strings.Contains(tested, `{version: "`+release[1]+`"`) {
-			t.Errorf("add release %s to hack/pods/upgrade_test.go", release[1])
-		}
+// The tests of upgrades and downgrades build need.PreviousCommit, so it must be the release that the policy names.
+func TestUpgradesAreTestedFromThePreviousMinorVersion(t *testing.T) {
+	this, oldest := semver.MustParseSemantic(version.Number), semver.MustParseSemantic(version.Oldest)
+	if want := semver.MajorMinor(this.Major(), this.Minor()-1); !oldest.EqualTo(want) {
+		t.Errorf("version.Oldest is %s, want %s.0", oldest, want)
+	}
+
+	need.Uncached()
+	source, err := exec.CommandContext(t.Context(), "git", "show", need.PreviousCommit+":quorum/version/version.go").Output()
+	if err != nil {
+		need.Missing(t, "Git cannot read commit %s, which needs a full clone that this user owns: %v", need.PreviousCommit, err)
+	}
+	if !strings.Contains(string(source), `Number = "`+version.Oldest+`"`) {
+		t.Errorf("need.PreviousCommit is not release %s:\n%s", version.Oldest, source)
 	}
 }

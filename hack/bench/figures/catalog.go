@@ -101,6 +101,7 @@ var (
 
 	latency    = figure(writerColumns, "writers=1", "p50-ms", "Write latency with one writer, median, ms")
 	throughput = figure(writerColumns, "writers=256", "values/s", "Writes per second with 256 writers").asRate()
+	putRate    = figure(tableColumns, "puts=256", "values/s", "Writes per second with 256 writers in one client, with TLS").asRate()
 	start      = figure(tableColumns, "start=1000", "first-ms", "Time until 1,000 new readers are current, s").inThousands()
 
 	stopped = figure(gapColumns, "gap=stop", pauseUnit, "Write pause when the leader stops gracefully, ms")
@@ -175,6 +176,12 @@ var tables = []table{
 		figure(writerColumns, "writers=256", "cpu-us/value", "All members' CPU per write with 256 writers, µs"),
 		figure(writerColumns, "writers=256", "leader-MiB", "Leader's memory with 256 writers, MiB"),
 	}},
+	{name: "puts", rows: []row{
+		figure(tableColumns, "puts=1", "p50-ms", "Write latency with one writer, with TLS, median, ms"),
+		figure(tableColumns, "puts=16", "values/s", "Writes per second with 16 writers in one client, with TLS").asRate(),
+		putRate,
+		figure(tableColumns, "puts=256-in8", "values/s", "Writes per second with 256 writers in eight clients, with TLS").asRate(),
+	}},
 	{name: "batches", rows: []row{
 		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
 	}},
@@ -230,7 +237,6 @@ var tables = []table{
 	}},
 	{name: "timeouts", rows: []row{
 		figure(gapColumns, "gap=silent1s", pauseUnit, "Write pause when the leader's process hangs, with etcd's timeout of 1 s, ms"),
-		figure(gapColumns, "gap=silent-overhead", pauseUnit, "Write pause when it hangs, with a `RequestTimeoutOverhead` of 250 ms, ms"),
 	}},
 	{name: "handoff", rows: []row{rolled}},
 	{name: "updates", rows: slices.Concat(
@@ -253,7 +259,7 @@ var highlights = []highlight{
 	{row: stopped, ours: withFranzGo},
 	{row: killed, ours: withFranzGo},
 	{row: dropped, ours: tablesSystem},
-	{row: frozen, ours: withFranzGo},
+	{row: frozen, ours: tablesSystem},
 	{row: throughput, ours: withFranzGo},
 	{row: delivery(1000), ours: tablesSystem},
 	{row: idleClients(1000), ours: tablesSystem},

@@ -26,7 +26,7 @@ type results struct {
 type setup map[string]string
 
 // machine identifies where a run took place. Virtual machines with different disks and neighbors
-// report the same CPU, so it includes the ID of the kernel's boot. Results up to 0.14.0 lack that.
+// report the same CPU, so it includes the ID of the kernel's boot. Some stored results lack that.
 type machine struct{ cpu, cores, linux, filesystem, boot string }
 
 func (s setup) machine() machine {

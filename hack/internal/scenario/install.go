@@ -25,8 +25,7 @@ const (
 // machine a second is enough.
 const (
 	Hurry = `{"spec":{"rollout":{"minReadySeconds":1}}}`
-	haste = `{"spec":{"rollout":{"minReadySeconds":0},` +
-		`"podTemplate":{"spec":{"containers":[{"name":"quorum","lifecycle":{"preStop":{"sleep":{"seconds":1}}}}]}}}}`
+	haste = `{"spec":{"rollout":{"minReadySeconds":0},"config":{"shutdown.delay.ms":"1000"}}}`
 )
 
 // Install removes the quorum of an earlier run, and installs the operator over its own.
@@ -50,7 +49,7 @@ func (r *Run) CreateNamespace(ctx context.Context) error {
 }
 
 func (r *Run) ApplyOperator(ctx context.Context, kustomization string) error {
-	if kustomization == r.Operator && !r.DNSCached { // earlier releases do not know the flag
+	if !r.DNSCached {
 		overlay, err := os.MkdirTemp("", "operator-")
 		if err != nil {
 			return err

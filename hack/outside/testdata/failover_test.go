@@ -19,9 +19,8 @@ func TestOrdersSurviveAFailoverAndAnUpdate(t *testing.T) {
 	if err := cluster.Client.Create(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
-	cluster.AwaitReady(t, orders)
 
-	c := client.Client{Dial: cluster.Dial, Bootstrap: []string{"orders-bootstrap.default.svc:9092"}}
+	c := cluster.Connect(t, orders) // logs in with the Secret orders-user-app
 	open := func() *client.Table {
 		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{Prefix: "orders/"})
 		if err != nil {

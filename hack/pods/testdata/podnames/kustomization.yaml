@@ -7,4 +7,4 @@ patches:
     apiVersion: kraft-operator.io/v1alpha1
     kind: MetadataQuorum
     metadata: {name: orders}
-    spec: {advertisedAddress: null}
+    spec: {advertisedAddress: Pod}
