@@ -65,6 +65,9 @@ func run(ctx context.Context, config, bootstrap, listen string) (err error) {
 func logChanges(ctx context.Context, table *client.Table) {
 	var changes []string
 	for event, err := range table.Watch(ctx) {
+		if ctx.Err() != nil {
+			return
+		}
 		if err != nil {
 			log.Printf("the flags are not updated: %v", err)
 			continue

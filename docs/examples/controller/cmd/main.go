@@ -10,6 +10,7 @@ import (
 	"example.com/shop/internal/controller"
 	"github.com/go-logr/logr"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	ctrl "sigs.k8s.io/controller-runtime"
 
@@ -25,14 +26,14 @@ func main() {
 
 func run() error {
 	scheme := runtime.NewScheme()
-	if err := errors.Join(shopv1.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
+	if err := errors.Join(corev1.AddToScheme(scheme), shopv1.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
 		return err
 	}
 	mgr, err := ctrl.NewManager(ctrl.GetConfigOrDie(), ctrl.Options{Scheme: scheme})
 	if err != nil {
 		return err
 	}
-	shops := &controller.ShopReconciler{Client: mgr.GetClient(), Keys: controller.QuorumKeys{}}
+	shops := &controller.ShopReconciler{Client: mgr.GetClient(), Keys: controller.QuorumKeys{Secrets: mgr.GetAPIReader()}}
 	if err := shops.SetupWithManager(mgr); err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ spec:
   observers:
     replicas: 2
   security:
-    mode: TLS
     users:
     - {name: writer, role: Append, writePrefix: routes/}
     - {name: reader, role: Read}

@@ -21,9 +21,9 @@ type ShopReconciler struct {
 	Keys KeyWriter
 }
 
-// KeyWriter sets a key in the quorum at the bootstrap addresses.
+// KeyWriter sets a key in a quorum.
 type KeyWriter interface {
-	Set(ctx context.Context, bootstrap, key, value string) error
+	Set(ctx context.Context, mq *v1alpha1.MetadataQuorum, key, value string) error
 }
 
 // +kubebuilder:rbac:groups=shop.example.com,resources=shops,verbs=get;list;watch
@@ -46,7 +46,7 @@ func (r *ShopReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.
 	if !current || !meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionReady) {
 		return ctrl.Result{}, nil // the next change of the quorum's status triggers a reconcile
 	}
-	if err := r.Keys.Set(ctx, mq.Status.Bootstrap, "settings/currency", shop.Spec.Currency); err != nil {
+	if err := r.Keys.Set(ctx, mq, "settings/currency", shop.Spec.Currency); err != nil {
 		return ctrl.Result{}, fmt.Errorf("write the currency: %w", err)
 	}
 	before := shop.DeepCopy()

@@ -19,8 +19,8 @@ import (
 // fakeKeys holds the written values by address and key.
 type fakeKeys map[[2]string]string
 
-func (f fakeKeys) Set(_ context.Context, bootstrap, key, value string) error {
-	f[[2]string{bootstrap, key}] = value
+func (f fakeKeys) Set(_ context.Context, mq *v1alpha1.MetadataQuorum, key, value string) error {
+	f[[2]string{mq.Status.Bootstrap, key}] = value
 	return nil
 }
 

@@ -1,8 +1,6 @@
 package integration
 
 import (
-	"strings"
-
 	shopv1 "example.com/shop/api/v1"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -31,9 +29,8 @@ var _ = Describe("A shop", func() {
 			Expect(client.IgnoreNotFound(cluster.Client.Delete(ctx, shop))).To(Succeed())
 			cluster.DeleteWithData(GinkgoTB(), mq) // the next spec starts from empty volumes
 		})
-		cluster.AwaitReady(GinkgoTB(), mq) // the controller creates it
+		c := cluster.Connect(GinkgoTB(), mq) // waits until the controller has created it
 
-		c := quorumclient.Client{Dial: cluster.Dial, Bootstrap: strings.Split(mq.Status.Bootstrap, ",")}
 		var err error
 		table, err = c.OpenTable(ctx, nil, quorumclient.TableOptions{})
 		Expect(err).NotTo(HaveOccurred())

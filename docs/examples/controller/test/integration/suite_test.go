@@ -37,7 +37,7 @@ var _ = BeforeSuite(func() {
 	})
 	mgr, err := ctrl.NewManager(cluster.Config, ctrl.Options{Scheme: cluster.Client.Scheme(), Metrics: metricsserver.Options{BindAddress: "0"}})
 	Expect(err).NotTo(HaveOccurred())
-	shops := &controller.ShopReconciler{Client: mgr.GetClient(), Keys: controller.QuorumKeys{Dial: cluster.Dial}}
+	shops := &controller.ShopReconciler{Client: mgr.GetClient(), Keys: controller.QuorumKeys{Secrets: mgr.GetAPIReader(), Dial: cluster.Dial}}
 	Expect(shops.SetupWithManager(mgr)).To(Succeed())
 
 	ctx, cancel := context.WithCancel(context.Background())
