@@ -137,12 +137,12 @@ func TestWhichMembersCouldTakeAVotersNode(t *testing.T) {
 	}
 }
 
-// withoutNodes may not get a Node.
+// withoutNodes may not list Nodes.
 type withoutNodes struct{ client.Reader }
 
-func (r withoutNodes) Get(ctx context.Context, key client.ObjectKey, object client.Object, options ...client.GetOption) error {
-	if _, isNode := object.(*corev1.Node); isNode {
-		return apierrors.NewForbidden(corev1.Resource("nodes"), key.Name, nil)
+func (r withoutNodes) List(ctx context.Context, list client.ObjectList, options ...client.ListOption) error {
+	if _, isNodes := list.(*corev1.NodeList); isNodes {
+		return apierrors.NewForbidden(corev1.Resource("nodes"), "", nil)
 	}
-	return r.Reader.Get(ctx, key, object, options...)
+	return r.Reader.List(ctx, list, options...)
 }

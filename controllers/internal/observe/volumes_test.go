@@ -15,12 +15,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// readerOf can list Nodes by name, as an API server can.
-func readerOf(objects ...client.Object) client.Reader {
-	name := func(o client.Object) []string { return []string{o.GetName()} }
-	return fake.NewClientBuilder().WithIndex(&corev1.Node{}, metav1.ObjectNameField, name).WithObjects(objects...).Build()
-}
-
 func excludesNone(*corev1.Node, *plan.PinnedNode) {}
 
 func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
