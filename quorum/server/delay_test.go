@@ -183,3 +183,28 @@ func TestALeaderWithoutASuccessorLeadsOnUntilOneReturns(t *testing.T) {
 		}
 	})
 }
+
+// Between these voters, a round trip takes longer than a handoff may pause writes by default.
+func TestTheHandoffOfAStopMayPauseForAsLongAsConfigured(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "shutdown.delay.ms=15000", "handoff.max.pause.ms=2000",
+			"controller.quorum.fetch.timeout.ms=6000", "controller.quorum.election.timeout.ms=2000")
+		old := c.leader()
+		for _, follower := range c.others(old) {
+			c.network().SetDelay(old.IP, follower.IP, 200*time.Millisecond)
+		}
+		writer := c.client()
+		writing := time.NewTicker(10 * time.Millisecond)
+		defer writing.Stop()
+		writeFor := func(d time.Duration) {
+			for began := time.Now(); time.Since(began) < d; <-writing.C {
+				writer.Produce(t.Context(), keyed("k", "v"), nil)
+			}
+		}
+
+		writeFor(3 * time.Second)
+		old.Signal()
+		writeFor(6 * time.Second)
+		c.successorOf(old)
+	})
+}
