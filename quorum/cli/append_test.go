@@ -2,10 +2,13 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -68,6 +71,22 @@ func TestAppendStopsAtTheLineThatItNames(t *testing.T) {
 		}
 		if keys := s.want("", "list --keys-only", 0, ""); strings.Count(keys, "\n") != tooLarge-1 || !strings.HasSuffix(keys, "1999\n") {
 			s.t.Errorf("the log has %d keys, want those of the first 1999 lines", strings.Count(keys, "\n"))
+		}
+	})
+}
+
+func TestAppendReportsARejectionWhileItsInputIsIdle(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1, Properties: []string{"message.max.bytes=100000"}}, func(s shell) {
+		idle, writer := io.Pipe()
+		defer writer.Close()
+		env, _, stderr := s.env("", "append")
+		env.Stdin = io.MultiReader(strings.NewReader("a\tb\nk\t"+strings.Repeat("v", 100_000)+"\n"), idle)
+
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+		defer cancel()
+		code := Run(ctx, env)
+		if says := stderr.String(); code != 1 || ctx.Err() != nil || !strings.Contains(says, "line 2: MESSAGE_TOO_LARGE") {
+			s.t.Errorf("got the exit code %d and %q, and the context has the error %v", code, says, ctx.Err())
 		}
 	})
 }
