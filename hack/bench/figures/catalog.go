@@ -133,12 +133,6 @@ func byPlacement(unit, label string, thousands bool) []row {
 	return []row{of(slowWrites, "the observers"), of(atLeader, "the leader")}
 }
 
-// These scenarios differ only in the order of the observers, so etcd runs only the first.
-const (
-	observersFirst = "restart=5000"
-	operatorOrder  = "restart=5000-operator"
-)
-
 // inUpdates returns one figure of the family restart, for each fleet.
 func inUpdates(unit, label string, thousands bool) []row {
 	of := func(scenario, fleet string) row {
@@ -146,8 +140,7 @@ func inUpdates(unit, label string, thousands bool) []row {
 	}
 	return []row{
 		of("restart=1000", "1,000 readers"),
-		of(observersFirst, "5,000 readers, observers first"),
-		of(operatorOrder, "5,000 readers, in the operator's order"),
+		of("restart=5000", "5,000 readers"),
 		of("restart=100m", "500 readers, with voters at 100m of CPU"),
 	}
 }
@@ -224,7 +217,6 @@ var tables = []table{
 	}},
 	{name: "start", rows: []row{
 		start,
-		figure(tableColumns, "start=5000", "first-ms", "Time until 5,000 new readers are current, s").inThousands(),
 		figure(tableColumns, "start=100m", "first-ms", "Time until 500 new readers are current, with voters at 100m of CPU, s").inThousands(),
 		figure(tableColumns, "shared=rewrites", "rewritten-ms", "50 readers load 1 MB that was rewritten 19 times, ms"),
 		figure(tableColumns, "table=rest", "load-ms", "One reader loads 100,000 keys at rest, ms"),

@@ -133,12 +133,11 @@ quorum: 0.8.0
 BenchmarkLog/restart=1000/system=ours 1 300 roll-stale-ms
 quorum: 0.9.0
 BenchmarkLog/restart=5000/system=etcd 1 9000 roll-stale-ms
-BenchmarkLog/restart=5000-operator/system=ours 1 4000 roll-stale-ms`)
+BenchmarkLog/restart=5000/system=ours 1 4000 roll-stale-ms`)
 	want := `| Measurement | quorum, Tables | etcd | Rounds | Version |
 |---|--:|--:|--:|--:|
 | Staleness in a rolling update under 1,000 readers, s | 0.30 | – | 1 | 0.8.0 |
-| Staleness in a rolling update under 5,000 readers, observers first, s | – | 9.0 | 1 | 0.9.0 |
-| Staleness in a rolling update under 5,000 readers, in the operator's order, s | 4.0 | 9.0 | 1 | 0.9.0 |
+| Staleness in a rolling update under 5,000 readers, s | 4.0 | 9.0 | 1 | 0.9.0 |
 
 Version 0.8.0 was measured on 2 cores (Xeon).
 Version 0.9.0 was measured on 2 cores (Xeon).

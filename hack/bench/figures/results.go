@@ -67,12 +67,6 @@ func parseResults(text string) (*results, error) {
 			return nil, fmt.Errorf("the results' line %q: %w", strings.TrimSpace(line), err)
 		}
 	}
-
-	if _, measured := r.setups[operatorOrder]; measured {
-		from, to := turn{scenario: observersFirst, system: etcd.system}, turn{scenario: operatorOrder, system: etcd.system}
-		r.values[to] = r.values[from]
-		r.failures[to] = r.failures[from]
-	}
 	return r, nil
 }
 

@@ -28,7 +28,7 @@ func TestSizingPlansForAtLeastWhatWasMeasured(t *testing.T) {
 		{planned: `plan (\d+) ms per write`, results: all.quorum, row: observersCPU(1000), system: tablesSystem.system},
 		{planned: `(\d+)m of polls`, results: all.quorum, row: idleMembers(1000), system: tablesSystem.system},
 		{planned: memberLimit, results: all.quorum, row: observerRAM(5000), system: tablesSystem.system},
-		{planned: memberLimit, results: all.quorum, row: row{scenario: operatorOrder, unit: "peak-MiB"}, system: withTables.system},
+		{planned: memberLimit, results: all.quorum, row: row{scenario: "restart=5000", unit: "peak-MiB"}, system: withTables.system},
 		{
 			planned: `The chart requests (\d+)Mi`, results: all.operator,
 			row: row{scenario: operatorTurn.scenario, unit: "operator-MB"}, system: operatorTurn.system,
