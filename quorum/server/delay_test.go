@@ -184,27 +184,38 @@ func TestALeaderWithoutASuccessorLeadsOnUntilOneReturns(t *testing.T) {
 	})
 }
 
-// Between these voters, a round trip takes longer than a handoff may pause writes by default.
+// Between these voters, a round trip takes longer than a handoff may pause writes by default. Only
+// a write that comes just before the pause has to make that trip, so the test tries several times.
 func TestTheHandoffOfAStopMayPauseForAsLongAsConfigured(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 0, "shutdown.delay.ms=15000", "handoff.max.pause.ms=2000",
-			"controller.quorum.fetch.timeout.ms=6000", "controller.quorum.election.timeout.ms=2000")
-		old := c.leader()
-		for _, follower := range c.others(old) {
-			c.network().SetDelay(old.IP, follower.IP, 200*time.Millisecond)
-		}
-		writer := c.client()
-		writing := time.NewTicker(10 * time.Millisecond)
-		defer writing.Stop()
-		writeFor := func(d time.Duration) {
-			for began := time.Now(); time.Since(began) < d; <-writing.C {
-				writer.Produce(t.Context(), keyed("k", "v"), nil)
+	var longest time.Duration
+	for writeAfter := 100 * time.Millisecond; writeAfter < 1500*time.Millisecond; writeAfter += 200 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			c := newLinkedCluster(t, rushRate, 3, 0, "shutdown.delay.ms=15000", "handoff.max.pause.ms=2000",
+				"controller.quorum.fetch.timeout.ms=6000", "controller.quorum.election.timeout.ms=2000")
+			old := c.leader()
+			writer := c.client()
+			c.append(writer, keyed("before", "v"))
+			for _, follower := range c.others(old) {
+				c.network().SetDelay(old.IP, follower.IP, 300*time.Millisecond)
 			}
-		}
 
-		writeFor(3 * time.Second)
-		old.Signal()
-		writeFor(6 * time.Second)
-		c.successorOf(old)
-	})
+			old.Signal()
+			time.Sleep(writeAfter)
+			writer.Produce(t.Context(), keyed("last", "v"), nil)
+			notPausedAt := time.Now()
+			c.await("the leader to resign", func() bool {
+				s := c.status(old)
+				if s.Handoff != nil && s.Handoff.Phase == status.Pausing {
+					longest = max(longest, time.Since(notPausedAt))
+				} else {
+					notPausedAt = time.Now()
+				}
+				return s.Role != "Leader"
+			})
+		})
+	}
+
+	if longest < 350*time.Millisecond {
+		t.Errorf("the longest pause before the resignation took %v, want more than the default limit", longest)
+	}
 }
