@@ -327,7 +327,9 @@ func TestCatchingUpAcrossZonesFillsTheLink(t *testing.T) {
 				r.network().SetDelay(a.IP, b.IP, between)
 			}
 		}
-		r.awaitMembers()
+		for _, m := range r.members[len(r.Voters):] { // Ready follows up to two seconds later, on an idle link
+			r.await("an observer to receive the values", func() bool { return r.received(m.IP) >= rushValues*rushBytes })
+		}
 		if took, least := time.Since(began), rushRate.Time(observers*rushValues*rushBytes); took > least*5/4 {
 			t.Errorf("the observers needed %v, and their bytes %v", took, least)
 		}
