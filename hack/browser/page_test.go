@@ -233,13 +233,6 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	}
 	page.click("#voters details:first-child summary")
 
-	// Add and remove voters. The member is an observer again before the screenshots are taken.
-	for _, change := range []struct{ command, want string }{{"add", "became a voter"}, {"remove", "is no longer a voter"}} {
-		run("", "voter", change.command, "--node-id", "1000", "--bootstrap-controller", quorum.Controller[0])
-		page.until(fmt.Sprintf(`document.querySelector("#events").textContent.includes("node 1000 %s")`, change.want))
-	}
-	page.until(`document.querySelectorAll("#voters details").length === 3 && document.querySelectorAll("#observers details").length === 1`)
-
 	background := func(stdin io.Reader, arguments ...string) {
 		t.Helper()
 		c := exec.CommandContext(t.Context(), binary, arguments...)
@@ -267,6 +260,13 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 		t.Errorf("on a phone of 360 pixels the page is %s pixels wide", width)
 	}
 	page.picture("-phone")
+
+	// Add and remove a voter. This follows the screenshots, which show only ordinary events.
+	for _, change := range []struct{ command, want string }{{"add", "became a voter"}, {"remove", "is no longer a voter"}} {
+		run("", "voter", change.command, "--node-id", "1000", "--bootstrap-controller", quorum.Controller[0])
+		page.until(fmt.Sprintf(`document.querySelector("#events").textContent.includes("node 1000 %s")`, change.want))
+	}
+	page.until(`document.querySelectorAll("#voters details").length === 3 && document.querySelectorAll("#observers details").length === 2`)
 
 	page.click("#pause")
 	if says := page.text("#pause"); says != "Go on" {
