@@ -13,6 +13,7 @@ jobs:
         - {phases: processes tutorial, root: true}
         - {phases: procedures, root: true}
         - {phases: pods, root: true}
+        - {phases: more-pods, root: true}
         - {phases: upgrade, root: true}
         - {phases: release-files, root: true}
     name: ${{ matrix.phases }}
