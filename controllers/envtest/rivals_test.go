@@ -4,7 +4,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/podrunner"
@@ -28,6 +30,14 @@ var _ = Describe("An update with local disks and a required anti-affinity", long
 			pinToNode(ctx, claim, corev1.NodeSpec{})
 		}
 		voters := uidsOf(ctx, mq)
+
+		By("registering the node on which the voters run")
+		var voter corev1.Pod
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-0"}, &voter)).To(Succeed())
+		host := voter.Spec.NodeName
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: host, Labels: map[string]string{corev1.LabelHostname: host}}}
+		Expect(c.Create(ctx, node)).To(Succeed())
+		DeferCleanup(func(ctx SpecContext) { Expect(c.Delete(ctx, node)).To(Succeed()) })
 
 		By("adding an observer that gets no node, and changing a setting")
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
