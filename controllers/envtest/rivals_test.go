@@ -16,7 +16,8 @@ import (
 )
 
 var _ = Describe("An update with local disks and a required anti-affinity", long, func() {
-	It("restarts no voter while a new observer could take its node", func(ctx SpecContext) {
+	// All specs share the simulated node, and the others expect no Node object for it.
+	It("restarts no voter while a new observer could take its node", Serial, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		operatorTime := &clock{}
 		startOperator(ctx, ns, withClock(operatorTime))
