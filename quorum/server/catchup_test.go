@@ -327,8 +327,19 @@ func TestCatchingUpAcrossZonesFillsTheLink(t *testing.T) {
 				r.network().SetDelay(a.IP, b.IP, between)
 			}
 		}
-		for _, m := range r.members[len(r.Voters):] { // Ready follows up to two seconds later, on an idle link
+		// This waits for the same state as awaitMembers, whose slow polls would add to the time.
+		for _, m := range r.members[len(r.Voters):] {
 			r.await("an observer to receive the values", func() bool { return r.received(m.IP) >= rushValues*rushBytes })
+		}
+		var end int64
+		for _, m := range r.members[:len(r.Voters)] {
+			end = max(end, r.status(m).HighWatermark)
+		}
+		for _, m := range r.members {
+			r.await("a member to catch up", func() bool {
+				s := r.status(m)
+				return s != nil && s.Ready && s.LogEndOffset >= end
+			})
 		}
 		if took, least := time.Since(began), rushRate.Time(observers*rushValues*rushBytes); took > least*5/4 {
 			t.Errorf("the observers needed %v, and their bytes %v", took, least)
