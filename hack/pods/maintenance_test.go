@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	drains    = flag.Int("drains", 2, "how many nodes TestMaintenance drains")
+	drains    = flag.Int("drains", 5, "how many nodes TestMaintenance drains")
 	slowProxy = flag.Bool("slow-proxy", false, "in TestMaintenance, kube-proxy writes its rules only every 10 s")
 )
 
