@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -26,22 +27,22 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newContainer(t, func(values map[string]string) { values["log.reserve.bytes"] = "1000000" })
 		c.fs = full{c.fs}
+		// Attempts take no time. If the timeout ended during one, its outcome would rightly be unknown.
+		memnet.For(t).(*memnet.Network).SetDelay(memnet.Loopback, memnet.Loopback, 0)
 		c.runFor(func(*kgo.Client) {
-			says := "quorum: no member responds: "
-			for strings.HasPrefix(says, "quorum: no member responds: ") { // it is about to start
-				env := c.env("append", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
-				if code := Run(t.Context(), env); code != 1 {
-					t.Fatalf("append to a full disk: code %d", code)
-				}
-				says = env.Stderr.(*bytes.Buffer).String()
+			synctest.Wait() // until the member listens
+			env := c.env("append", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
+			if code := Run(t.Context(), env); code != 1 {
+				t.Fatalf("append to a full disk: code %d", code)
 			}
+			says := env.Stderr.(*bytes.Buffer).String()
 			want := fmt.Sprintf("quorum: append: %s answers KAFKA_STORAGE_ERROR: "+
 				"its free disk space is below log.reserve.bytes=1000000, or its disk refused a write; other files fill its volume: free some space or expand the volume; "+
 				"nothing was acknowledged within 2s (0 records were appended)\n", c.clients)
 			if says != want {
 				t.Errorf("\n got %swant %s", says, want)
 			}
-			env := c.env("put", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
+			env = c.env("put", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
 			Run(t.Context(), env)
 			says = env.Stderr.(*bytes.Buffer).String()
 			if reason, _, _ := strings.Cut(says, "no response"); !strings.Contains(reason, "its free disk space is below") {
