@@ -21,6 +21,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // node binds every PVC and runs every Pod immediately. Its fake members have no log: each reports that it is caught up,
@@ -105,6 +106,7 @@ func answer(format []string, id int32) *status.Member {
 	m := &status.Member{
 		NodeID: id, ClusterID: value("--cluster-id"), Ready: true, Role: "Follower", IsVoter: id < v1alpha1.FirstObserverID,
 		Epoch: 1, Leader: &status.Leader{NodeID: 0, Epoch: 1}, LogEndOffset: end, HighWatermark: end, VotersCommitted: true,
+		Version: version.Number,
 	}
 	for i, voter := range strings.Split(value("--initial-controllers"), ",") {
 		m.Voters = append(m.Voters, status.Replica{NodeID: int32(i), DirectoryID: voter[strings.LastIndex(voter, ":")+1:], LogEndOffset: end})
