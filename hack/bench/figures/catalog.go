@@ -150,20 +150,17 @@ func arrival(scenario, label string) row {
 }
 
 // table is a block of docs/benchmarks.md or of hack/bench/results/README.md. All its rows have the
-// same columns, and are from one machine. So a scenario that a release does not measure again shares
-// no table with one that it does.
+// same columns.
 type table struct {
 	name string
 	rows []row
 }
 
 var tables = []table{
-	{name: "one-writer", rows: []row{
+	{name: "writes", rows: []row{
 		latency,
 		figure(writerColumns, "writers=1", "p99-ms", "Write latency with one writer, p99, ms"),
 		figure(writerColumns, "writers=1", "cpu-us/value", "All members' CPU per write with one writer, µs"),
-	}},
-	{name: "writes", rows: []row{
 		throughput,
 		figure(writerColumns, "writers=256", "p99-ms", "Write latency with 256 writers, p99, ms"),
 		figure(writerColumns, "writers=256", "cpu-us/value", "All members' CPU per write with 256 writers, µs"),
@@ -253,6 +250,7 @@ var highlights = []highlight{
 	{row: dropped, ours: tablesSystem},
 	{row: frozen, ours: tablesSystem},
 	{row: throughput, ours: withFranzGo},
+	{row: putRate, ours: withTables},
 	{row: delivery(1000), ours: tablesSystem},
 	{row: idleClients(1000), ours: tablesSystem},
 }

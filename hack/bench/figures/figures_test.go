@@ -8,10 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const (
-	onXeon      = "cpu: Xeon\ncores: 2\nquorum: 0.9.0\n"
-	xeonCaption = "\nVersion 0.9.0 was measured on 2 cores (Xeon).\n"
-)
+const onXeon = "cpu: Xeon\ncores: 2\nquorum: 0.9.0\n"
 
 func parsed(t *testing.T, text string) *results {
 	t.Helper()
@@ -35,7 +32,7 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 |---|--:|--:|--:|--:|
 | Write pause when the leader's process crashes, ms | 20 (10–90) | – | 1,200 (failed in some rounds) | 3 |
 | Write pause when the leader's process hangs, ms | – | too slow | – | 1 |
-` + xeonCaption
+`
 	if diff := cmp.Diff(want, r.blocks()["pauses"]); diff != "" {
 		t.Error(diff)
 	}
@@ -87,8 +84,6 @@ func TestHighlightsHaveKafkaWhereItWasMeasured(t *testing.T) {
 	r := parsed(t, `
 cpu: Xeon
 cores: 2
-quorum: 0.8.0
-BenchmarkLog/restart=1000/system=ours 1 300 roll-stale-ms
 quorum: 0.9.0
 BenchmarkLog/writers=256/system=ours 1 19000 values/s
 BenchmarkLog/gap=stop/system=ours 1 10 gap-ms
@@ -127,23 +122,22 @@ Version 0.9.0 was measured on 2 cores (Xeon).
 	}
 }
 
-func TestAPartialRunKeepsTheVersionOfEachRow(t *testing.T) {
-	r := parsed(t, onXeon+`
-quorum: 0.8.0
-BenchmarkLog/restart=1000/system=ours 1 300 roll-stale-ms
-quorum: 0.9.0
-BenchmarkLog/restart=5000/system=etcd 1 9000 roll-stale-ms
-BenchmarkLog/restart=5000/system=ours 1 4000 roll-stale-ms`)
-	want := `| Measurement | quorum, Tables | etcd | Rounds | Version |
-|---|--:|--:|--:|--:|
-| Staleness in a rolling update under 1,000 readers, s | 0.30 | – | 1 | 0.8.0 |
-| Staleness in a rolling update under 5,000 readers, s | 4.0 | 9.0 | 1 | 0.9.0 |
+func TestResultsOfASecondMachineOrVersionAreRefused(t *testing.T) {
+	const (
+		setup  = onXeon + "boot: af9d8e56\n"
+		result = "BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms\n"
+	)
+	for _, change := range []string{"cpu: EPYC", "cores: 4", "boot: 3681ef6e", "quorum: 0.10.0"} {
+		_, err := parseResults(setup + result + change + "\n" + result)
+		if err == nil || !strings.Contains(err.Error(), change) || !strings.Contains(err.Error(), "make bench-release") {
+			t.Errorf("after %q: got %v, want a refusal that names that line and the command", change, err)
+		}
+	}
 
-Version 0.8.0 was measured on 2 cores (Xeon).
-Version 0.9.0 was measured on 2 cores (Xeon).
-`
-	if diff := cmp.Diff(want, r.blocks()["updates"]); diff != "" {
-		t.Error(diff)
+	// A partial run repeats the setup, and Kafka's turns add to it.
+	r := parsed(t, setup+result+setup+"kafka: 4.4.0\n"+result)
+	if rounds := len(r.sorted(killed, etcd.system)); rounds != 2 {
+		t.Errorf("two runs on one machine have %d rounds, want 2", rounds)
 	}
 }
 
@@ -156,7 +150,7 @@ BenchmarkLog/fanout=1000-slow/system=etcd 1 90 delivery-all-ms 3 values/s 90000 
 |---|--:|--:|--:|
 | Time until all of 1,000 readers have a write, ms | 148 † | 58 | 1 |
 | Leader's CPU per write with 1,000 readers, ms | 36 | – | 1 |
-` + xeonCaption
+`
 	if diff := cmp.Diff(want, r.blocks()["readers"]); diff != "" {
 		t.Error(diff)
 	}
@@ -188,7 +182,7 @@ BenchmarkLog/start=1000/system=etcd 1 7000 first-ms`)
 | Time until all of 100 readers have a write, ms | Kafka consumers | NATS | 40 | 10 | 4.0 |
 | Leader's CPU per write with 100 readers, ms | Kafka consumers | NATS | 3.0 | 1.0 | 3.0 |
 | Writes per second with 256 writers | franz-go | hashicorp/raft | 100 | 200 | 2.0 |
-` + xeonCaption
+`
 	if diff := cmp.Diff(want, r.behind()); diff != "" {
 		t.Error(diff)
 	}
@@ -201,25 +195,6 @@ BenchmarkLog/writers=1/system=ours 1 9 p50-ms
 BenchmarkLog/writers=1/system=etcd 1 2 p50-ms`)
 	if got := r.behind(); got != "" {
 		t.Errorf("got %s, want no row", got)
-	}
-}
-
-func TestBehindHasATableForEachMachine(t *testing.T) {
-	r := parsed(t, onXeon+`
-BenchmarkLog/writers=1/system=ours 1 2 p50-ms
-BenchmarkLog/writers=1/system=etcd 1 1 p50-ms
-cpu: EPYC
-BenchmarkLog/gap=kill/system=ours 1 30 gap-ms
-BenchmarkLog/gap=kill/system=etcd 1 10 gap-ms`)
-	const head = "| Measurement | Client | Best peer | quorum | Peer | Factor |\n|---|---|---|--:|--:|--:|\n"
-	want := head + `| Write pause when the leader's process crashes, ms | franz-go | etcd | 30 | 10 | 3.0 |
-
-Version 0.9.0 was measured on 2 cores (EPYC).
-
-` + head + `| Write latency with one writer, median, ms | franz-go | etcd | 2.0 | 1.0 | 2.0 |
-` + xeonCaption
-	if diff := cmp.Diff(want, r.behind()); diff != "" {
-		t.Error(diff)
 	}
 }
 
@@ -273,6 +248,19 @@ func TestHighlightsHaveThreeRoundsAndOurWorstFigure(t *testing.T) {
 	}
 	if !shown {
 		t.Errorf("add %q with %s to the highlights: %s is %.1f times better", worst.row.label, worst.ours.client, worst.peer.title, worst.factor)
+	}
+}
+
+func TestEachRowInWhichAPeerLeadsHasThreeRounds(t *testing.T) {
+	r, err := readResults("../results/quorum.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, d := range r.largestDeficits() {
+		if rounds := r.rounds[turn{scenario: d.row.scenario, system: d.ours.system}]; rounds < 3 {
+			t.Errorf("%q has %d rounds: give %s three in hack/bench/release", d.row.label, rounds, d.row.scenario)
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ func (r *results) filesBlocks() map[string]string {
 		headline += fmt.Sprintf(" A sidecar that watches a ConfigMap takes %s, and a mounted ConfigMap %s.",
 			took(watched, "median-ms"), took(mounted, "median-ms"))
 	}
-	machine := strings.TrimSpace(r.describe(setup.caption))
+	machine := strings.TrimSpace(r.setup.caption())
 
 	return map[string]string{
 		"files": fmt.Sprintf("%s\n%s The load average was %s, including the cluster's own processes.\n",

@@ -11,24 +11,15 @@ const levelMark = "≈"
 // highlights returns the README's table, and the machine of its rows. It leaves the ranges to
 // docs/benchmarks.md.
 func (r *results) highlights() string {
-	shown := r.subset(highlightRows())
-
 	var lines [][]string
 	for _, h := range highlights {
 		if text := r.medianWith(h.row, h.ours, ""); text != notMeasured {
 			line := []string{h.row.label, h.ours.client, text, r.kafkaCell(h), r.peerCell(h, etcd), r.peerCell(h, nats)}
-			lines = append(lines, shown.withVersion(line, r.version(h.row)))
+			lines = append(lines, line)
 		}
 	}
-	return shown.captioned([]string{"Measurement", "Client", "quorum", kafka.title, etcd.title, nats.title}, lines, 2)
-}
-
-func highlightRows() []row {
-	var rows []row
-	for _, h := range highlights {
-		rows = append(rows, h.row)
-	}
-	return rows
+	head := []string{"Measurement", "Client", "quorum", kafka.title, etcd.title, nats.title}
+	return markdown(head, lines, 2) + "\n" + r.setup.caption()
 }
 
 func (r *results) peerCell(h highlight, peer column) string {

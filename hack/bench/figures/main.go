@@ -1,6 +1,6 @@
 // Figures writes the tables and plots of the benchmarks' pages and the README from the files in hack/bench/results: `make figures`.
 //
-// results.go reads those files, and machines.go checks that no table or plot mixes two machines.
+// results.go reads those files, and refuses one that mixes two machines or versions.
 // catalog.go chooses the figures and names them, tables.go, highlights.go, files.go, sizing.go
 // and plots.go format them, and main.go puts them between the markers of the pages.
 package main
@@ -25,9 +25,6 @@ func main() {
 func run(root string) error {
 	all, err := readPublished(filepath.Join(root, "hack", "bench", "results"))
 	if err != nil {
-		return err
-	}
-	if err := all.quorum.checkMachines(); err != nil {
 		return err
 	}
 

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -14,24 +13,15 @@ import (
 
 // results are the lines of Go's benchmark format that the benchmarks have written.
 type results struct {
-	setup    setup                         // for the lines that follow; a partial run appends its own
-	setups   map[string]setup              // by scenario
-	machines map[string]map[machine]bool   // by scenario, of all its rounds
+	setup    setup
 	values   map[turn]map[string][]float64 // by unit, one for each round
 	rounds   map[turn]int                  // including those that failed
 	failures map[turn]string               // "failed" or "too slow"
 }
 
-// setup has the machine and the versions of a run.
+// setup has the machine and the versions of a run. Virtual machines with different disks and
+// neighbors report the same CPU, so it includes the ID of the kernel's boot.
 type setup map[string]string
-
-// machine identifies where a run took place. Virtual machines with different disks and neighbors
-// report the same CPU, so it includes the ID of the kernel's boot. Some stored results lack that.
-type machine struct{ cpu, cores, linux, filesystem, boot string }
-
-func (s setup) machine() machine {
-	return machine{cpu: s["cpu"], cores: s["cores"], linux: s["linux"], filesystem: s["filesystem"], boot: s["boot"]}
-}
 
 // turn is one system in one scenario.
 type turn struct{ scenario, system string }
@@ -39,7 +29,7 @@ type turn struct{ scenario, system string }
 // operatorTurn stands for the line of `make bench-operator`.
 var operatorTurn = turn{scenario: "operator", system: "ours"}
 
-// published has the results of each make target. They are apart, because each may be from another machine and version.
+// published has the results of each make target.
 type published struct{ quorum, files, operator *results }
 
 func readPublished(dir string) (published, error) {
@@ -59,8 +49,7 @@ func readResults(path string) (*results, error) {
 
 func parseResults(text string) (*results, error) {
 	r := &results{
-		setup: setup{}, setups: map[string]setup{}, machines: map[string]map[machine]bool{},
-		values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{},
+		setup: setup{}, values: map[turn]map[string][]float64{}, rounds: map[turn]int{}, failures: map[turn]string{},
 	}
 	for line := range strings.Lines(text) {
 		if err := r.add(strings.TrimSpace(line)); err != nil {
@@ -74,13 +63,13 @@ func (r *results) add(line string) error {
 	if rest, failed := strings.CutPrefix(line, "--- FAIL: "); failed {
 		name, outcome, _ := strings.Cut(rest, " ")
 		t := turnOf(name)
-		r.addRound(t)
+		r.rounds[t]++
 		r.failures[t] = outcome
 		return nil
 	}
 	if !strings.HasPrefix(line, "Benchmark") {
 		if key, value, found := strings.Cut(line, ": "); found {
-			r.setup[key] = value
+			return r.setup.set(key, value)
 		}
 		return nil
 	}
@@ -89,7 +78,7 @@ func (r *results) add(line string) error {
 		return errors.New("want a name, a count, and pairs of a value and a unit")
 	}
 	t := turnOf(fields[0])
-	r.addRound(t)
+	r.rounds[t]++
 	if r.values[t] == nil {
 		r.values[t] = map[string][]float64{}
 	}
@@ -105,14 +94,14 @@ func (r *results) add(line string) error {
 	return nil
 }
 
-func (r *results) addRound(t turn) {
-	r.rounds[t]++
-	r.setups[t.scenario] = maps.Clone(r.setup)
-
-	if r.machines[t.scenario] == nil {
-		r.machines[t.scenario] = map[machine]bool{}
+// set refuses a second machine or version, because a reader compares the figures with each other.
+func (s setup) set(key, value string) error {
+	if earlier, known := s[key]; known && earlier != value {
+		return fmt.Errorf("earlier results have %q there, so measure them all again: sudo make bench-release", earlier)
 	}
-	r.machines[t.scenario][r.setup.machine()] = true
+
+	s[key] = value
+	return nil
 }
 
 func turnOf(name string) turn {
@@ -148,7 +137,7 @@ const saturatedShare = 0.85
 
 // saturates reports whether the members and their clients have saturated the cores in any round.
 func (r *results) saturates(t turn) bool {
-	cores, err := strconv.ParseFloat(r.setups[t.scenario]["cores"], 64)
+	cores, err := strconv.ParseFloat(r.setup["cores"], 64)
 	if err != nil {
 		return false
 	}
@@ -197,16 +186,4 @@ func compareRanges(a, b []float64) int {
 		return 1
 	}
 	return 0
-}
-
-// subset returns the results with the setups of only these rows, for the text around their table.
-func (r *results) subset(rows []row) *results {
-	part := *r
-	part.setups = map[string]setup{}
-	for _, each := range rows {
-		if s, measured := r.setups[each.scenario]; measured {
-			part.setups[each.scenario] = s
-		}
-	}
-	return &part
 }

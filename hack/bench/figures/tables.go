@@ -14,17 +14,17 @@ import (
 func (p published) blocks() map[string]string {
 	blocks := p.quorum.blocks()
 	maps.Copy(blocks, p.files.filesBlocks())
-	blocks["operator"] = p.operator.operator() + "\n" + p.operator.describe(setup.caption)
+	blocks["operator"] = p.operator.operator() + "\n" + p.operator.setup.caption()
 	return blocks
 }
 
 // blocks returns those of `make bench-release`.
 func (r *results) blocks() map[string]string {
 	blocks := map[string]string{
-		"setup":      r.describe(setup.versions) + r.describe(setup.kafka),
+		"setup":      r.setup.caption() + r.setup.versions() + r.setup.kafka(),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
-		"curves":     r.subset(delivery.rows()).describe(setup.caption),
+		"machine":    r.setup.caption(),
 		"sizing":     r.sizing(),
 	}
 	for _, t := range tables {
@@ -32,30 +32,6 @@ func (r *results) blocks() map[string]string {
 	}
 	return blocks
 }
-
-// describe returns each distinct sentence about the runs that the results are from.
-func (r *results) describe(sentence func(setup) string) string {
-	var all []string
-	for _, s := range r.setups {
-		all = append(all, sentence(s))
-	}
-	slices.Sort(all)
-	return strings.Join(slices.Compact(all), "")
-}
-
-// withVersion adds a last cell to a line of a table, if the results are of several versions.
-func (r *results) withVersion(line []string, cell string) []string {
-	versions := map[string]bool{}
-	for _, s := range r.setups {
-		versions[s["quorum"]] = true
-	}
-	if len(versions) > 1 {
-		return append(line, cell)
-	}
-	return line
-}
-
-func (r *results) version(of row) string { return r.setups[of.scenario]["quorum"] }
 
 func (s setup) caption() string {
 	text := fmt.Sprintf("Version %s was measured on %s cores (%s)", s["quorum"], s["cores"], s["cpu"])
@@ -111,16 +87,7 @@ func (r *results) medianWith(of row, c column, suffix string) string {
 	return text
 }
 
-// captioned returns a table, and below it the version and the machine of its rows.
-func (r *results) captioned(head []string, lines [][]string, textColumns int) string {
-	if len(lines) == 0 {
-		return ""
-	}
-	return markdown(r.withVersion(head, "Version"), lines, textColumns) + "\n" + r.describe(setup.caption)
-}
-
 func (r *results) table(t table) string {
-	shown := r.subset(t.rows)
 	columns := slices.DeleteFunc(slices.Clone(t.rows[0].columns), func(c column) bool {
 		return !slices.ContainsFunc(t.rows, func(each row) bool { return r.cell(each, c) != notMeasured })
 	})
@@ -136,10 +103,10 @@ func (r *results) table(t table) string {
 			rounds = max(rounds, r.rounds[turn{scenario: each.scenario, system: c.system}])
 		}
 		if slices.ContainsFunc(line[1:], func(cell string) bool { return cell != notMeasured }) {
-			lines = append(lines, shown.withVersion(append(line, strconv.Itoa(rounds)), r.version(each)))
+			lines = append(lines, append(line, strconv.Itoa(rounds)))
 		}
 	}
-	return shown.captioned(append(head, "Rounds"), lines, 1)
+	return markdown(append(head, "Rounds"), lines, 1)
 }
 
 // deficit is a figure in which a peer is better.
@@ -191,51 +158,32 @@ func (r *results) allDeficits() []deficit {
 	return all
 }
 
-// behind lists the largest deficits, in one table for each machine. It keeps only the largest of each
-// figure in a family of scenarios, so that one weakness does not hide the others.
-func (r *results) behind() string {
-	var machines []machine
-	byMachine := map[machine][]deficit{}
+// largestDeficits keeps only the largest of each figure in a family of scenarios, so that one
+// weakness does not hide the others.
+func (r *results) largestDeficits() []deficit {
+	var largest []deficit
 	listed := map[string]bool{}
 	for _, d := range r.allDeficits() {
 		family, _, _ := strings.Cut(d.row.scenario, "=")
-		kind := family + " " + d.row.unit
-		if listed[kind] {
-			continue
+		if kind := family + " " + d.row.unit; !listed[kind] {
+			listed[kind] = true
+			largest = append(largest, d)
 		}
-		listed[kind] = true
-
-		m := r.setups[d.row.scenario].machine()
-		if byMachine[m] == nil {
-			machines = append(machines, m)
-		}
-		byMachine[m] = append(byMachine[m], d)
 	}
-
-	var all []string
-	for _, m := range machines {
-		all = append(all, r.deficitTable(byMachine[m]))
-	}
-	return strings.Join(all, "\n")
+	return largest
 }
 
-func (r *results) deficitTable(deficits []deficit) string {
-	var rows []row
-	for _, d := range deficits {
-		rows = append(rows, d.row)
-	}
-	shown := r.subset(rows)
-
+func (r *results) behind() string {
 	var lines [][]string
-	for _, d := range deficits {
+	for _, d := range r.largestDeficits() {
 		factor := notMeasured
 		if !math.IsInf(d.factor, 1) {
 			factor = fmt.Sprintf("%.1f", d.factor)
 		}
 		line := []string{d.row.label, d.ours.client, d.peer.title, r.cell(d.row, d.ours), r.cell(d.row, d.peer), factor}
-		lines = append(lines, shown.withVersion(line, r.version(d.row)))
+		lines = append(lines, line)
 	}
-	return shown.captioned([]string{"Measurement", "Client", "Best peer", "quorum", "Peer", "Factor"}, lines, 3)
+	return markdown([]string{"Measurement", "Client", "Best peer", "quorum", "Peer", "Factor"}, lines, 3)
 }
 
 func (r *results) operator() string {
