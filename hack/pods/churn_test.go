@@ -19,12 +19,12 @@ import (
 )
 
 var (
-	churnFor = flag.Duration("churn", 0, "how long TestChurn runs, if one round of its operations takes less")
+	churnFor = flag.Duration("churn", 0, "how long TestChurn runs its operations in pairs")
 	seed     = flag.Uint64("seed", 1, "decides the order of TestChurn's operations")
 )
 
 // TestChurn applies administrative operations to a quorum with default settings, behind a DNS cache.
-// It first measures each one alone, and then runs them in random pairs until the time is over.
+// It first measures each one alone, and then runs them in random pairs for the time of -churn.
 // No operation may stall the quorum.
 func TestChurn(t *testing.T) {
 	if *churnFor == 0 {
@@ -36,7 +36,7 @@ func TestChurn(t *testing.T) {
 		s.step("install the operator", s.Install)
 		s.step("apply config/samples: the quorum forms", func(ctx context.Context) (string, error) { return s.formWithObservers(ctx, 2) })
 
-		c := &churn{suite: s, end: time.Now().Add(*churnFor)}
+		c := &churn{suite: s}
 		for _, op := range operations {
 			for next := &op; next != nil; next = next.then {
 				c.measure(*next)
@@ -99,7 +99,6 @@ const operationFunctions = `k() { kubectl -n $NAMESPACE "$@"; }
 // churn is one run of TestChurn.
 type churn struct {
 	*suite
-	end        time.Time
 	count      int    // of the operations so far
 	firstImage string // of the quorum
 }
@@ -122,7 +121,7 @@ func (c *churn) runPairs(ctx context.Context) (string, error) {
 	random := rand.New(rand.NewPCG(*seed, 0))
 	before := c.count
 	var queue []operation
-	for time.Now().Before(c.end) {
+	for end := time.Now().Add(*churnFor); time.Now().Before(end); {
 		if len(queue) == 0 {
 			queue = slices.Clone(operations)
 			random.Shuffle(len(queue), reflect.Swapper(queue))
