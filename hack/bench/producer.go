@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -10,15 +13,44 @@ import (
 const (
 	topic        = "__cluster_metadata"
 	retryBackoff = 5 * time.Millisecond
+
+	// The manual recommends these two for a busy producer.
+	connectTimeout   = 100 * time.Millisecond
+	handshakeTimeout = 3 * time.Second
 )
 
 // producer is franz-go's idempotent producer.
 type producer struct{ kafka *kgo.Client }
 
-// quickTimeouts are those that the manual recommends, so that the client leaves a silent leader. It dials that leader
-// twice for each batch in flight, so the dial timeout is the one for a busy producer.
+// quickTimeouts are those that the manual recommends, so that the client leaves a silent leader.
 var quickTimeouts = []kgo.Opt{
-	kgo.DialTimeout(100 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
+	kgo.DialTimeout(connectTimeout), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
+}
+
+// dialTLSQuickly gives the TLS handshake a timeout of its own. With kgo.DialTLSConfig, it would have to fit into connectTimeout,
+// which would shorten the pause at a leader that hangs, but is too short for a member that queues handshakes.
+func dialTLSQuickly(config *tls.Config) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		plain, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+
+		named := config.Clone()
+		named.ServerName = cmp.Or(named.ServerName, host)
+		secured := tls.Client(plain, named)
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		defer cancel()
+		if err := secured.HandshakeContext(ctx); err != nil {
+			_ = plain.Close()
+			return nil, err
+		}
+		return secured, nil
+	})
 }
 
 func newProducer(addresses []string, w workload, more ...kgo.Opt) (client, error) {

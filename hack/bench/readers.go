@@ -63,7 +63,7 @@ func consuming(c *cluster, leader *member) reading {
 		started := sync.OnceFunc(func() { <-slots })
 		defer started()
 
-		kafka, err := kgo.NewClient(append(kafkaLogin(c), kgo.SeedBrokers(leader.Client), kgo.ConsumeTopics(topic),
+		kafka, err := kgo.NewClient(append(kafkaLogin(c, kgo.DialTLSConfig), kgo.SeedBrokers(leader.Client), kgo.ConsumeTopics(topic),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.WithContext(ctx))...)
 		if err != nil {
 			return err
