@@ -36,10 +36,6 @@ func (r *results) mayLackTLS(of row) bool {
 
 // checkDefaults refuses results in which a row lacks the TLS that it must have, or that lack a row of the README.
 func (r *results) checkDefaults() error {
-	if r.setup["quorum"] == "0.16.0" { // the last version that was measured mostly without TLS
-		return nil
-	}
-
 	var problems []error
 	for _, t := range tables {
 		for _, each := range t.rows {
