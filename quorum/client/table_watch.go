@@ -129,6 +129,10 @@ func (w *watcher) add(events []Event) {
 
 func (w *watcher) skip() { *w = watcher{skipped: true} }
 
+func (w *watcher) mayHaveDeletion() bool {
+	return w.skipped || slices.ContainsFunc(w.events, func(e Event) bool { return e.Kind == EventDelete })
+}
+
 // equal reports whether two entries of a key are the same. Comparing offsets is not enough: after a
 // recovery or restore, the same offset may hold another value.
 func (e Entry) equal(other Entry) bool {
