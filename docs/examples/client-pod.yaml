@@ -10,7 +10,7 @@ spec:
   securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
   containers:
   - name: quorum
-    image: registry.example.com/kraft-operator:0.17.0
+    image: registry.example.com/kraft-operator:0.18.0
     # The image has no sleep, so it follows an unused prefix. That goes on during an outage.
     command: [/quorum, sync, unused/, /files]
     env:

@@ -59,7 +59,7 @@ func TestAProducerIDBelongsToItsUser(t *testing.T) {
 		}
 
 		if _, err := send(owner, 1<<62|7, 0, 0); err != nil {
-			t.Errorf("an ID from a member of 0.16.0: %v", err)
+			t.Errorf("an ID that belongs to no user: %v", err)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // PreviousCommit is the commit of release version.Oldest. hack/tools/released reads this line.
-const PreviousCommit = "66e20510"
+const PreviousCommit = "ead47f68"
 
 // Release returns the path of the program "manager" or "quorum" of an earlier commit, which
 // hack/tools/released builds once. If the clone lacks that commit, it ends the test as Missing does.

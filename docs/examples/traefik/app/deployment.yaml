@@ -17,7 +17,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       initContainers:
       - name: sync
-        image: registry.example.com/kraft-operator:0.17.0
+        image: registry.example.com/kraft-operator:0.18.0
         restartPolicy: Always
         command: [/quorum, sync, routes/, /files, --require=routes.yaml, --fallback=/fallback,
           "--health=:8081", --command-config=/etc/orders/client.properties]

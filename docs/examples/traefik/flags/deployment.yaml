@@ -16,7 +16,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
       - name: apply
-        image: registry.example.com/kraft-operator:0.17.0
+        image: registry.example.com/kraft-operator:0.18.0
         command: [/quorum, apply, /flags, --prefix=flags/, --prune, --watch, "--health=:8081"]
         args: [--command-config=/etc/orders/client.properties]
         ports: [{name: apply, containerPort: 8081}]
