@@ -26,10 +26,10 @@ func newRead(e *Env) *cobra.Command {
 		SuggestFor: []string{"history", "consume"},
 		Long: `Print the history of the log in order, including overwritten values until they are compacted. For current values use
 "quorum get", "list" or "watch". A line is KEY, a tab, VALUE, or only KEY for a tombstone. A key or value that would break the
-line or a terminal is quoted as in a shell: $'line 1\nline 2'. "quorum append" reads these lines.
+line or a terminal is quoted as in a shell: $'line 1\nline 2'.
 
 With -o json each record is one line of JSON, with offset, epoch, timestamp and headers. Bytes that are not UTF-8 are also given
-in base64.
+in base64. "quorum append --input json" reads these lines.
 
 The command stops at the end of what was committed when it started, or later if compaction has replaced records: it never omits
 a key. With --follow it waits for more until it is interrupted.`,
