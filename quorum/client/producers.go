@@ -14,7 +14,7 @@ import (
 
 // producer is an idempotent producer with at most one batch in flight.
 type producer struct {
-	id       int64 // the producer id that the leader assigned; -1: none yet
+	id       int64 // the producer id that a member has issued; -1: none yet
 	epoch    int16
 	sequence int32 // the sequence number of the producer's next batch
 }
