@@ -9,6 +9,13 @@ type leaderContact struct {
 	pending   raft.Correlation // of that request; 0 once its outcome is known
 	failed    bool             // the last outcome was a failure, or a rejected Fetch
 	currentAt raft.Instant     // when the member last had all committed records
+
+	wasCurrent bool // it has had them since it started
+}
+
+func (c *leaderContact) noteCurrent(now raft.Instant) {
+	c.currentAt = now
+	c.wasCurrent = true
 }
 
 // recordSends remembers the request that goes to the leader, if there is one.
@@ -53,6 +60,6 @@ func (r *Replica) recordOutcome(event Event) {
 func (r *Replica) recordCatchUp(f raft.FetchResponse) {
 	served := f.TopError == raft.NoError && f.Error == raft.NoError && f.Diverging == nil && f.Epoch == r.epoch
 	if served && f.HighWatermark >= 0 && r.log.End() >= f.HighWatermark {
-		r.contact.currentAt = r.now
+		r.contact.noteCurrent(r.now)
 	}
 }

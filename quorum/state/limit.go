@@ -13,15 +13,15 @@ import (
 // that could push out an active producer, which is one that has written within activePeriod. Followers
 // need no such rule: they see the same batches in the same order, and so forget the same producers.
 
-// activePeriod is longer than clients retry a batch by default.
+// activePeriod covers most retries of a batch. Some clients retry without a limit.
 const activePeriod = 5 * time.Minute
 
 // ErrTooManyProducers is the cause of a Decision that refuses a batch for that reason.
 var ErrTooManyProducers = errors.New("the quorum is at its limit of producers")
 
-// Replay is Append for a batch that was in the log before this state was built. age is how old the
-// batch is by its timestamp. Without it, all producers of the last day would be active after a
-// restart, and could keep new ones out.
+// Replay is Append for a batch that may be old: one that was stored before a restart, or that a
+// follower has fetched. Without its age, all producers of the last day would be active after a
+// restart or a catch-up, and could keep new ones out.
 //
 // A client's clock may be wrong. So a batch is never older than the one before it, and a timestamp
 // in the future counts for nothing.
