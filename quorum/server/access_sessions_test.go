@@ -147,3 +147,24 @@ func TestTheUsersOfAPreviousPasswordAreVisible(t *testing.T) {
 		want("after the end of the password", -1, 60)
 	})
 }
+
+// It would only log in with the same password again, and could lose or repeat a write.
+func TestAKafkaClientWithAPreviousPasswordIsLoggedAndStaysConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0, "connections.max.idle.ms=3600000")
+		m := c.leader()
+		old := requester{tls: k.tls(identity.Name{}), user: "read"}.open(c, m.Listeners[config.Client])
+		requester{tls: k.tls(identity.Name{}), user: "append"}.open(c, m.Listeners[config.Client])
+		k.rotate("read", "second")
+		k.reload(c, m)
+
+		time.Sleep(16 * time.Minute)
+		lines := m.logs.with("previous password")
+		if len(lines) != 1 || !strings.Contains(lines[0], "user=user:read peer=127.0.0.1:") {
+			t.Errorf("logged %q, want one line with the user and the peer", lines)
+		}
+		if !old.isOpen() {
+			t.Error("the member has closed the connection")
+		}
+	})
+}

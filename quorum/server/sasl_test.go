@@ -206,7 +206,6 @@ func TestFailedLoginsCloseTheConnection(t *testing.T) {
 			{"a wrong password", "read", "wrong", func() {}, kerr.SaslAuthenticationFailed},
 			{"a password that is replaced during the login", "append", "append", replacePassword, kerr.SaslAuthenticationFailed},
 			{"a user who is removed during the login", "admin", "admin", func() { delete(k.access.Users, "admin"); k.reload(c, m) }, kerr.SaslAuthenticationFailed},
-			{"a proof that comes too late", "read", "read", func() { time.Sleep(30 * time.Second) }, kerr.SaslAuthenticationFailed},
 		} {
 			conn, finish := beginLogin(c, k, test.user, test.password)
 			test.meanwhile()
@@ -221,6 +220,27 @@ func TestFailedLoginsCloseTheConnection(t *testing.T) {
 		if lines := m.logs.with("Rejected a caller"); len(lines) != 1 || !strings.Contains(lines[0], "user=user:read peer=127.0.0.1:") {
 			t.Errorf("logged %q, want the first failure with its user and address", lines)
 		}
+	})
+}
+
+// Clients retry after a closed connection, but take SASL_AUTHENTICATION_FAILED for a wrong password.
+func TestASlowLoginEndsWithoutAResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		conn := requester{tls: k.tls(identity.Name{})}.open(c, m.Listeners[config.Client])
+		conn.send(sampleRequest(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
+		_, token, err := scram.Auth{User: "read", Pass: "read"}.AsSha512Mechanism().Authenticate(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(31 * time.Second)
+		response := kmsg.NewPtrSASLAuthenticateResponse()
+		if conn.send(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: token}, response) {
+			t.Errorf("got a response with the error %v, want a closed connection", code(response.ErrorCode))
+		}
+		c.await("the reason in the log", func() bool { return len(m.logs.with("the login took longer than 30s")) > 0 })
 	})
 }
 

@@ -48,6 +48,7 @@ type Quorum struct {
 
 	options   Options
 	authority *identity.Authority // nil without Options.TLS
+	access    identity.Access
 }
 
 // Member is one member, across its restarts. Its log goes to the test's output.

@@ -20,19 +20,22 @@ const (
 
 const accessFile = "/access/access.properties"
 
+// reloadTime is enough for every member to load changed access files.
+const reloadTime = 3 * time.Second
+
 // secure gives all members access files.
 func (q *Quorum) secure() {
 	q.authority = must(identity.NewAuthority(q.ClusterID, time.Now()))
 	account := identity.Account{Role: identity.Append, Keys: must(identity.KeysOf(Password)), WritePrefix: q.options.WritePrefix}
 	account.ReadPrefixes = q.options.ReadPrefixes
-	access := identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{User: account}}
-	access.Users[OtherUser] = identity.Account{Role: identity.Append, Keys: account.Keys}
+	q.access = identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{User: account}}
+	q.access.Users[OtherUser] = identity.Account{Role: identity.Append, Keys: account.Keys}
 	for _, m := range q.Members {
 		m.AccessFile = accessFile
 		if err := m.Disk.MkdirAll(path.Dir(accessFile)); err != nil {
 			q.T.Fatal(err)
 		}
-		q.writeAccessFile(m, path.Base(accessFile), access.Render())
+		q.writeAccessFile(m, path.Base(accessFile), q.access.Render())
 	}
 	q.trust(q.authority)
 	q.issue(nil)
@@ -64,10 +67,31 @@ func (q *Quorum) BackupAccess(disk vfs.FS, node int32) string {
 	return accessFile
 }
 
+// RotatePassword gives User a new password, keeps the previous one valid, and waits until the members know.
+func (q *Quorum) RotatePassword(password string) {
+	previous := q.access.Users[User].Keys
+	previous.Former = nil
+	keys := must(previous.For(password))
+	keys.Former = &previous
+	q.setKeys(keys)
+}
+
+// ReplacePassword is like RotatePassword, but ends the previous password.
+func (q *Quorum) ReplacePassword(password string) { q.setKeys(must(identity.KeysOf(password))) }
+
+func (q *Quorum) setKeys(keys identity.Keys) {
+	account := q.access.Users[User]
+	account.Keys = keys
+	q.access.Users[User] = account
+	for _, m := range q.Members {
+		q.writeAccessFile(m, path.Base(accessFile), q.access.Render())
+	}
+	time.Sleep(reloadTime)
+}
+
 // RotateCA replaces the CA in the operator's three stages. Clients that trust the old CA accept the new certificates.
 // It calls renewClients while the members trust both CAs.
 func (q *Quorum) RotateCA(renewClients func()) {
-	const reloadTime = 3 * time.Second
 	old := q.authority
 	q.authority = must(identity.NewAuthority(q.ClusterID, time.Now()))
 	q.trust(old, q.authority)

@@ -185,17 +185,19 @@ func (ctl *Control) certificateCommand(current *x509.Certificate) string {
 }
 
 // Watch reloads the files when they change, and calls reloaded each time, until the member stops. It ignores invalid files,
-// so a half-written file does no harm.
+// so a half-written file does no harm. It also reviews the connections that have a previous password.
 func (ctl *Control) Watch(reloaded func()) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	lastErr := ""
-	for {
+	for tick := uint64(0); ; tick++ {
 		select {
 		case <-ticker.C:
 		case <-ctl.Done:
 			return
 		}
+		ctl.reviewPreviousPasswords(tick)
+
 		raw, err := ctl.readFiles()
 		if err == nil && slices.EqualFunc(raw[:], ctl.files.Load().raw[:], bytes.Equal) {
 			lastErr = ""

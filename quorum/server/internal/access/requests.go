@@ -41,6 +41,7 @@ type connState struct {
 
 	login        *identity.Login // the login in progress, if any
 	loginStarted time.Time
+	ownClient    bool // the login is from quorum/client
 	// bare is set if the client sends SASL tokens without a request header, as it does after SaslHandshake
 	// version 0.
 	bare bool
@@ -117,7 +118,9 @@ func (ctl *Control) refresh(loaded *files, c *transport.Conn) error {
 		return nil
 	case s.session != nil && s.session.certificate == nil:
 		s.Principal, s.files = loaded.user(s.session.user), loaded
-		return ctl.track(c, &session{user: s.session.user, storedKey: s.session.storedKey, account: loaded.Users[s.session.user]})
+		next := *s.session
+		next.account = loaded.Users[next.user]
+		return ctl.track(c, &next)
 	}
 
 	p, err := loaded.certified(c.TLS)

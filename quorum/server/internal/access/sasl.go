@@ -16,15 +16,18 @@ const (
 	failedLoginPause = 100 * time.Millisecond
 )
 
-var errLoginTimeout = fmt.Errorf("authentication failed: the login took longer than %v", loginTimeout)
+var errLoginTimeout = fmt.Errorf("%w: the login took longer than %v", errAccess, loginTimeout)
 
 // Handshake starts a login and ends any earlier one.
-func Handshake(c *transport.Conn, version int16, h *wire.SaslHandshakeRequest) *wire.SaslHandshakeResponse {
+func Handshake(c *transport.Conn, r *wire.Request, h *wire.SaslHandshakeRequest) *wire.SaslHandshakeResponse {
 	response := &wire.SaslHandshakeResponse{Mechanisms: []string{identity.Mechanism}}
 	if h.Mechanism != identity.Mechanism {
 		response.Error = wire.UnsupportedSaslMechanism
 	} else {
-		*stateOf(c) = connState{Principal: anonymous, login: new(identity.Login), loginStarted: time.Now(), bare: version == 0}
+		*stateOf(c) = connState{
+			Principal: anonymous, login: new(identity.Login), loginStarted: time.Now(),
+			ownClient: r.ClientID == wire.OwnClientID, bare: r.Version == 0,
+		}
 	}
 	return response
 }
@@ -60,6 +63,11 @@ func (ctl *Control) BareToken(c *transport.Conn, frame []byte) ([][]byte, error)
 // were reloaded after the login started.
 func (ctl *Control) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 	principal, loaded := stateOf(c), ctl.files.Load()
+	if time.Since(principal.loginStarted) > loginTimeout {
+		c.Close(errLoginTimeout) // a client would take an error response for a wrong password
+		return nil, errLoginTimeout
+	}
+
 	response, done, err := principal.login.Next(token, func(user string) (identity.Keys, bool) {
 		if account, ok := loaded.Users[user]; ok {
 			return account.Keys, true
@@ -68,9 +76,6 @@ func (ctl *Control) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 		// from access.properties, a secret that all members share.
 		return identity.Decoy(loaded.raw[0], user), true
 	})
-	if time.Since(principal.loginStarted) > loginTimeout {
-		err = errLoginTimeout
-	}
 	user := principal.login.User
 	switch {
 	case err != nil:
@@ -96,7 +101,10 @@ func (ctl *Control) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 func (ctl *Control) loggedIn(loaded *files, c *transport.Conn) error {
 	state := stateOf(c)
 	user := state.login.User
-	s := &session{user: user, storedKey: state.login.StoredKey, account: loaded.Users[user]}
+	s := &session{
+		user: user, storedKey: state.login.StoredKey, account: loaded.Users[user],
+		loggedIn: time.Now(), ownClient: state.ownClient,
+	}
 	*state = connState{Principal: loaded.user(user), files: loaded}
 	if err := ctl.track(c, s); err != nil {
 		c.Close(err) // a client would take an error response for a wrong password, and might not retry

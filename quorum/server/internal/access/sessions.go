@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -20,6 +21,9 @@ type session struct {
 	storedKey   []byte            // identifies the password of a login
 	certificate *x509.Certificate // nil after a login
 	account     identity.Account  // as of the connection's latest request
+
+	loggedIn  time.Time // zero with a certificate
+	ownClient bool      // the login is from quorum/client
 }
 
 // sessions holds the session of each open connection that has one. Its lock also orders the
@@ -27,30 +31,6 @@ type session struct {
 type sessions struct {
 	mu     sync.Mutex
 	byConn map[*transport.Conn]*session
-}
-
-// PreviousPasswordConnections counts, for each user whose previous password is still valid, the open
-// connections that have logged in with it.
-func (ctl *Control) PreviousPasswordConnections() map[string]int {
-	ctl.sessions.mu.Lock()
-	defer ctl.sessions.mu.Unlock()
-	loaded := ctl.files.Load()
-	if loaded == nil {
-		return nil
-	}
-
-	counts := map[string]int{}
-	for name, account := range loaded.Users {
-		if account.Keys.Former != nil {
-			counts[name] = 0
-		}
-	}
-	for _, s := range ctl.sessions.byConn {
-		if s.hasPreviousPassword(loaded) {
-			counts[s.user]++
-		}
-	}
-	return counts
 }
 
 // track sets the session of a connection. It returns an error if the access files have been replaced
@@ -101,9 +81,4 @@ func (s *session) check(loaded *files) error {
 		return fmt.Errorf("%w: user %s may read less than before: connect again", errAccess, s.user)
 	}
 	return nil
-}
-
-func (s *session) hasPreviousPassword(loaded *files) bool {
-	former := loaded.Users[s.user].Keys.Former
-	return former != nil && bytes.Equal(s.storedKey, former.Stored)
 }
