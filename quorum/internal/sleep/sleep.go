@@ -1,4 +1,4 @@
-// Package sleep waits in a way that a context can interrupt.
+// Package sleep waits in a way that a context can interrupt, and says how long after a refused login.
 //
 // Do not rely on this package: it may change with any release.
 package sleep
