@@ -8,8 +8,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The example's cluster ID is fixed, so a client could not tell a new log from the old one. Only a
-// named volume outlives both a restart and `docker compose down`.
+// Only a named volume outlives both a restart and `docker compose down`.
 func TestTheComposeExampleKeepsItsLogInANamedVolume(t *testing.T) {
 	logDir := submatches(t, `(?s)cat >dev.properties.*?log\.dirs=(\S+)`, fileText(t, "docs/standalone.md"))[0][1]
 	text := submatches(t, "(?s)```yaml\n(services:.*?)```", fileText(t, "docs/go.md"))[0][1]
@@ -29,5 +28,13 @@ func TestTheComposeExampleKeepsItsLogInANamedVolume(t *testing.T) {
 	}
 	if !slices.ContainsFunc(mounts, keepsLog) {
 		t.Errorf("the voter mounts %q, want a named volume at %s", mounts, logDir)
+	}
+}
+
+// With a fixed ID, a client could not tell the log on a new volume from the old one.
+func TestTheDevelopmentVoterDrawsItsClusterID(t *testing.T) {
+	got := submatches(t, `(?s)cat >dev.properties.*?cluster\.id=(\S+)`, fileText(t, "docs/standalone.md"))[0][1]
+	if got != "random" {
+		t.Errorf("the manual's file has cluster.id=%s, want random", got)
 	}
 }

@@ -90,6 +90,11 @@ func (r *restoreRun) check(hasTime, hasOffset bool) (err error) {
 	case r.ifEmpty == "start" && (hasTime || hasOffset || o.Request != backup.Request{}):
 		return errors.New("--if-empty start cannot be combined with a time, an offset, a history or a chain")
 	}
+	if o.ClusterID != "" {
+		if err := offline.CheckClusterID(o.ClusterID); err != nil {
+			return err
+		}
+	}
 	if hasTime {
 		if o.Request.ToTime, err = parseRestoreTime(r.toTime); err != nil {
 			return err

@@ -24,6 +24,9 @@ listeners=CONTROLLER://q-1:9093
 controller.quorum.bootstrap.servers=q-0:9093,q-1:9093
 `
 
+const notTheOnlyVoter = "quorum.properties: cluster.id=random: node.id=1 is not the only voter in controller.quorum.voters: " +
+	"use the ID that all members of the quorum share"
+
 func parse(t *testing.T, data string) *Config {
 	t.Helper()
 	c, err := Parse("quorum.properties", []byte(data), Host{})
@@ -91,6 +94,9 @@ func TestBadValuesAreExplained(t *testing.T) {
 		{"other reference", minimal + "broker.rack=${file:/a:b}", "quorum.properties: line 5: broker.rack=${file:/a:b}: ${file:/a:b}: expected ${env:NAME}"},
 		{"observer that would vote", minimal + "observer.only=true\ncontroller.quorum.auto.join.enable=true", "quorum.properties: controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: use only one of them"},
 		{"observer that votes", minimal + "observer.only=true\ncontroller.quorum.voters=1@a:1", "quorum.properties: observer.only=true: node.id=1 is in controller.quorum.voters: use false, or another id"},
+		{"random id without static voters", minimal + "cluster.id=random", notTheOnlyVoter},
+		{"random id of an observer", minimal + "cluster.id=random\ncontroller.quorum.voters=0@a:1", notTheOnlyVoter},
+		{"random id of two voters", minimal + "cluster.id=random\ncontroller.quorum.voters=0@a:1,1@b:1", notTheOnlyVoter},
 		{"wait longer than the timeout", minimal + "controller.quorum.request.timeout.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: expected less than controller.quorum.request.timeout.ms, 500"},
 		{"wait longer than a leader is trusted", minimal + "controller.quorum.fetch.timeout.ms=500\ncontroller.quorum.fetch.max.wait.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: expected less than controller.quorum.fetch.timeout.ms, 500"},
 		{"request smaller than a batch", minimal + "socket.request.max.bytes=65536", "quorum.properties: socket.request.max.bytes=65536: expected at least message.max.bytes plus 65536, 8454144"},

@@ -117,6 +117,10 @@ func (c *Config) finish(host Host, complain func(string, ...any)) {
 			complain("observer.only=true: node.id=%d is in controller.quorum.voters: use false, or another id", c.NodeID)
 		}
 	}
+	if _, votes := c.StaticVoters.ByID(c.NodeID); c.RandomClusterID && (!votes || len(c.StaticVoters) > 1) {
+		complain("cluster.id=%s: node.id=%d is not the only voter in controller.quorum.voters: "+
+			"use the ID that all members of the quorum share", RandomID, c.NodeID)
+	}
 	if c.ObserverOnly && c.AutoJoin {
 		complain("controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: use only one of them")
 	}
@@ -291,6 +295,18 @@ func distance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// RandomID is the value of cluster.id with which a single voter draws its own ID. If it loses its
+// directory, its clients then notice that it has another log.
+const RandomID = "random"
+
+func (c *Config) setClusterID(value string) {
+	if value == RandomID {
+		c.RandomClusterID = true
+		return
+	}
+	c.ClusterID = value
 }
 
 // ValidClusterID reports whether s is a valid value of cluster.id.

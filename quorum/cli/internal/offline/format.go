@@ -89,6 +89,9 @@ func Format(e *Env, f FormatFlags, o program.Output) error {
 	if err != nil {
 		return err
 	}
+	if f.ClusterID, err = f.clusterID(e, c); err != nil {
+		return err
+	}
 	options, err := f.options(c)
 	if err != nil {
 		return err
@@ -127,22 +130,42 @@ func Format(e *Env, f FormatFlags, o program.Output) error {
 	return err
 }
 
+// clusterID returns the ID that the flag or the configuration gives the directory.
+func (f FormatFlags) clusterID(e *Env, c *config.Config) (string, error) {
+	switch {
+	case c.RandomClusterID && f.ClusterID != "":
+		return "", fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: remove one of them", f.ClusterID, c.File, config.RandomID)
+	case c.RandomClusterID:
+		if meta, err := storage.ReadMeta(e.FS, c.LogDir); err == nil {
+			return meta.ClusterID, nil
+		}
+		drawn, err := storage.NewDirectoryID(nil)
+		return drawn.String(), err
+	case f.ClusterID == "" && c.ClusterID == "":
+		return "", errors.New("--cluster-id is missing: expected the quorum's id")
+	case f.ClusterID == "":
+		return c.ClusterID, nil
+	case c.ClusterID != "" && c.ClusterID != f.ClusterID:
+		return "", fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: they must be the same", f.ClusterID, c.File, c.ClusterID)
+	}
+	return f.ClusterID, CheckClusterID(f.ClusterID)
+}
+
+// CheckClusterID checks the value of --cluster-id for a new quorum.
+func CheckClusterID(id string) error {
+	switch {
+	case id == config.RandomID:
+		return fmt.Errorf("--cluster-id %s: only a single voter's cluster.id can have this value: choose another id", id)
+	case !config.ValidClusterID(id):
+		return fmt.Errorf("--cluster-id %q: expected 1 to 128 printable ASCII characters without spaces", id)
+	}
+	return nil
+}
+
 // options validates the flags against each other and the configuration, as kafka-storage does, and
 // returns what to write.
 func (f FormatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	o := storage.FormatOptions{ClusterID: f.ClusterID, NodeID: c.NodeID, Topic: c.TopicName, KRaftVersion: 1, IgnoreFormatted: f.IgnoreFormatted}
-	switch {
-	case o.ClusterID == "":
-		o.ClusterID = c.ClusterID
-	case c.ClusterID != "" && c.ClusterID != o.ClusterID:
-		return o, fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: they must be the same", o.ClusterID, c.File, c.ClusterID)
-	}
-	if o.ClusterID == "" {
-		return o, errors.New("--cluster-id is missing: expected the quorum's id")
-	}
-	if !config.ValidClusterID(o.ClusterID) {
-		return o, fmt.Errorf("--cluster-id %q: expected 1 to 128 printable ASCII characters without spaces", o.ClusterID)
-	}
 	if f.DirectoryID != "" {
 		var err error
 		if o.DirectoryID, err = raft.ParseUUID(f.DirectoryID); err != nil {
