@@ -88,7 +88,8 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 	}, SpecTimeout(4*time.Minute))
 
 	It("a quorum that started empty, and that apply --watch has filled, gets its data back", func(ctx SpecContext) {
-		dir := GinkgoT().TempDir()
+		dir := filepath.Join(GinkgoT().TempDir(), "current")
+		Expect(os.Symlink(GinkgoT().TempDir(), dir)).To(Succeed())
 		Expect(os.WriteFile(filepath.Join(dir, "route"), []byte("from Git"), 0o600)).To(Succeed())
 		deleteEverything(ctx, mq)
 		watching, stop := context.WithCancel(ctx)

@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -110,21 +111,31 @@ func TestFlagdFollowsGit(t *testing.T) {
 	d := startDev(t)
 	checkout, files := t.TempDir(), t.TempDir()
 	git := program{"env", "GIT_CONFIG_GLOBAL=/dev/null", "git", "-C", checkout, "-c", "user.name=test", "-c", "user.email=test@example.com"}
+	current := filepath.Join(t.TempDir(), "current")
+	publish := func() { // as git-sync does
+		worktree := t.TempDir()
+		git.output(t, "worktree", "add", "--detach", worktree)
+		if err := errors.Join(os.Symlink(worktree, current+".new"), os.Rename(current+".new", current)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	commit := func(text string) {
 		putFile(t, filepath.Join(checkout, "flags.json"), text)
 		git.output(t, "add", ".")
 		git.output(t, "commit", "-m", "Change a flag")
+		publish()
 	}
 	flags := readFile(t, "../../docs/examples/flagd/flags.json")
 	git.output(t, "init")
 	commit(flags)
-	quorum().start(t, "apply", "apply", checkout, "--prefix", "flags/", "--watch", "--bootstrap", d.bootstrap)
+	quorum().start(t, "apply", "apply", current, "--prefix", "flags/", "--watch", "--bootstrap", d.bootstrap)
 	quorum().start(t, "sync", "sync", "flags/", files, "--require=flags.json", "--bootstrap", d.bootstrap).Says(t, "Updated the files")
 	provider := program{"node"}.start(t, "provider", "clients/flagd.js", filepath.Join(files, "flags.json"))
 	provider.Says(t, "value 1: false")
 	commit(strings.Replace(flags, `"defaultVariant": "off"`, `"defaultVariant": "on"`, 1))
 	provider.Says(t, "value 2: true")
 	git.output(t, "revert", "--no-edit", "HEAD")
+	publish()
 	provider.Says(t, "value 3: false")
 }
 

@@ -60,7 +60,7 @@ func workTreeOf(dir string) string {
 	}
 }
 
-// realPath returns an absolute name without links. After an error the name has just changed, which walk notices.
+// realPath returns an absolute name without links. After an error the name has just changed, which Read notices.
 func realPath(name string) string {
 	resolved, _ := filepath.EvalSymlinks(name)
 	if filepath.IsAbs(resolved) {
