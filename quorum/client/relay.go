@@ -65,6 +65,10 @@ func (t *Table) untilSilent() time.Duration {
 // seekStart moves a Table's reader to the start of the log, and returns the end. If possible, the reader loads at the member that has
 // told it.
 func (r *reader) seekStart(ctx context.Context) (logOffset, error) {
+	if err := r.finishFetch(ctx); err != nil {
+		return logOffset{}, err
+	}
+
 	r.seek(0)
 	if r.conn == nil && !r.served {
 		if err := r.settleAtFirstMember(ctx); err != nil {

@@ -37,6 +37,7 @@ type clientWorld struct {
 
 	slowMembers []*worldMember // they send at slowLinkRate
 	largeBytes  atomic.Int64   // the size of all large values so far
+	parts       atomic.Int64   // see appConn.Read
 
 	repairs       []worldRepair
 	faulty        map[*worldMember]bool // the members that are down, stopping or hung
@@ -109,6 +110,10 @@ func runClientWorld(w *world) {
 
 	time.Sleep(2 * recordEvery)
 	c.history.check()
+	c.logf("the Tables have received %d parts without TLS", c.parts.Load())
+	if !c.hasTLS && c.parts.Load() == 0 {
+		c.errorf("no Fetch was answered in parts, so the checks have not covered them")
+	}
 	if c.restores && !c.t.Failed() {
 		c.checkRestore()
 	}

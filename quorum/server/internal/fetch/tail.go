@@ -12,7 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// polls tracks the Fetches with a prefix.
+// polls tracks the Fetches that are served as a poll.
 type polls struct {
 	mu     sync.Mutex
 	byConn map[*transport.Conn]*poll // the latest poll of each connection, until its response
