@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/failure"
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/session"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -151,7 +153,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 				return r.view, nil
 			}
 			// Do not replace an earlier error by that of an attempt that the context cut short.
-			if errs[r.server] == nil || !expired(ctx) {
+			if errs[r.server] == nil || !failure.Expired(ctx) {
 				errs[r.server], hopeless[r.server] = r.err, !r.soon
 			}
 			if done != nil && turn < len(bootstrap) {
@@ -161,16 +163,16 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 			}
 		}
 	}
-	var failed attempts
+	var failed failure.Attempts
 	for _, err := range errs {
 		if err != nil {
-			failed.add(err)
+			failed.Add(err)
 		}
 	}
 	if len(failed) == 0 && ctx.Err() != nil {
-		failed.add(ctx.Err())
+		failed.Add(ctx.Err())
 	}
-	return nil, failed.error("no leader was found")
+	return nil, failed.Join("no leader was found")
 }
 
 // viewBy asks one member for the leader's address, and then queries the leader. It returns true with
@@ -179,8 +181,8 @@ func (c *Client) viewBy(ctx context.Context, address string, bootstrap []string)
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string
 	var leaderID int32
-	err = c.withConn(ctx, c.timeout(), address, func(k *conn) error {
-		cluster, err := k.describeCluster()
+	err = session.WithConn(ctx, c.settings(), c.timeout(), address, func(k *session.Conn) error {
+		cluster, err := describeCluster(k)
 		if err != nil {
 			return err
 		}
@@ -197,12 +199,12 @@ func (c *Client) viewBy(ctx context.Context, address string, bootstrap []string)
 	if v.leader == "" {
 		return nil, true, fmt.Errorf("%s: knows no leader", address)
 	}
-	err = c.withConn(ctx, c.timeout(), v.leader, func(k *conn) error {
+	err = session.WithConn(ctx, c.settings(), c.timeout(), v.leader, func(k *session.Conn) error {
 		v.Quorum, err = c.describeQuorum(k)
 		return err
 	})
-	if _, answered := errors.AsType[*Error](err); err != nil && !answered && v.leader != address {
-		err = fmt.Errorf("%s says that node %d leads: %w", address, leaderID, withSource(err, v.leader, bootstrap))
+	if _, answered := errors.AsType[*failure.Error](err); err != nil && !answered && v.leader != address {
+		err = fmt.Errorf("%s says that node %d leads: %w", address, leaderID, failure.WithSource(err, v.leader, bootstrap))
 	}
 	if err != nil {
 		return nil, true, err
@@ -211,32 +213,32 @@ func (c *Client) viewBy(ctx context.Context, address string, bootstrap []string)
 	return v, false, nil
 }
 
-func (k *conn) describeCluster() (*kmsg.DescribeClusterResponse, error) {
+func describeCluster(k *session.Conn) (*kmsg.DescribeClusterResponse, error) {
 	req, resp := kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrDescribeClusterResponse()
 	req.EndpointType = wire.EndpointControllers
-	if err := k.request(req, 1, resp); err != nil {
+	if err := k.Request(req, 1, resp); err != nil {
 		return nil, err
 	}
 	if raft.ErrorCode(resp.ErrorCode) == wire.MismatchedEndpointType {
 		return nil, errors.New("is a CLIENT listener: use the CONTROLLER address of a member")
 	}
-	return resp, check(resp.ErrorCode, resp.ErrorMessage)
+	return resp, failure.Check(resp.ErrorCode, resp.ErrorMessage)
 }
 
-func (c *Client) describeQuorum(k *conn) (*Quorum, error) {
+func (c *Client) describeQuorum(k *session.Conn) (*Quorum, error) {
 	req, resp := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrDescribeQuorumResponse()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: c.topic(), Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	if err := k.request(req, 0, resp); err != nil {
+	if err := k.Request(req, 0, resp); err != nil {
 		return nil, err
 	}
-	if err := check(resp.ErrorCode, resp.ErrorMessage); err != nil {
+	if err := failure.Check(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, fmt.Errorf("responded with %d topics instead of %s", len(resp.Topics), c.topic())
 	}
 	p := resp.Topics[0].Partitions[0]
-	if err := check(p.ErrorCode, p.ErrorMessage); err != nil {
+	if err := failure.Check(p.ErrorCode, p.ErrorMessage); err != nil {
 		return nil, err
 	}
 	return quorumOf(p, resp.Nodes), nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/failure"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -146,13 +147,14 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 	if in != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+	settings := c.settings()
 	h := http.Client{
 		// Use one connection per request, because members change their addresses. Dial with the request's
 		// context: the one that net/http passes outlives the request, so a TLS handshake with a frozen member
 		// would never end.
 		Transport: &http.Transport{
-			DialContext:        func(_ context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
-			DialTLSContext:     func(_ context.Context, _, address string) (net.Conn, error) { return c.connect(ctx, address) },
+			DialContext:        func(_ context.Context, _, address string) (net.Conn, error) { return settings.TCP(ctx, address) },
+			DialTLSContext:     func(_ context.Context, _, address string) (net.Conn, error) { return settings.Connect(ctx, address) },
 			DisableKeepAlives:  true,
 			DisableCompression: true, // a small compressed response could expand to maxBody bytes
 		},
@@ -163,14 +165,14 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 	resp, err := h.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
-			return fmt.Errorf("%s: %w", address, errSilent)
+			return fmt.Errorf("%s: %w", address, failure.ErrSilent)
 		}
-		return withAddress(address, err)
+		return failure.WithAddress(address, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return withAddress(address, err)
+		return failure.WithAddress(address, err)
 	}
 	if tooDense(answer) {
 		return fmt.Errorf("the response of %s has too many list entries for its size", url)

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/follow"
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/history"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -14,14 +16,14 @@ import (
 // End returns the offset after the last committed record. It waits for an election to finish, and for
 // the new leader to commit its first record: before that, the leader does not know what is committed.
 func (l *Log) End(ctx context.Context) (int64, error) {
-	ctx, done := l.requester.untilClosed(ctx)
+	ctx, done := l.requester.UntilClosed(ctx)
 	defer done()
 
-	end, err := l.requester.end(ctx)
+	end, err := history.End(ctx, l.requester)
 	if err != nil {
-		return -1, err
+		return -1, exported(err)
 	}
-	return end.offset, nil
+	return end.Offset, nil
 }
 
 // ReadOptions select what Records yields. The zero value selects everything that is committed now.
@@ -47,7 +49,7 @@ func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, erro
 			return nil
 		})
 		if err != nil && !errors.Is(err, enough) {
-			yield(Record{}, err)
+			yield(Record{}, exported(err))
 		}
 	}
 }
@@ -65,7 +67,7 @@ func (l *Log) records(ctx context.Context, o ReadOptions, f func(Record) error) 
 		return err
 	}
 	if source != nil {
-		defer source.conn.Close()
+		defer source.Close()
 	}
 	if s.from == FromLatest {
 		s.from = end
@@ -81,7 +83,7 @@ func (l *Log) records(ctx context.Context, o ReadOptions, f func(Record) error) 
 }
 
 // endOrCopy returns the end of the log. It also returns a member's copy if the end is that of the copy.
-func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source *memberCopy, err error) {
+func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source *follow.Copy, err error) {
 	fromLeader := func(ctx context.Context) (err error) {
 		end, err = l.End(ctx)
 		return err
@@ -91,14 +93,14 @@ func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source
 		return end, nil, err
 	}
 
-	ctx, done := l.requester.untilClosed(ctx)
+	ctx, done := l.requester.UntilClosed(ctx)
 	defer done()
 
-	l.monitor.addPending(1)
-	defer l.monitor.addPending(-1)
-	source, err = l.requester.leaderOrCopy(ctx, l.requester.session.client.timeout()/3, Position{}, fromLeader)
+	l.requester.Monitor.AddPending(1)
+	defer l.requester.Monitor.AddPending(-1)
+	source, err = follow.LeaderOrCopy(ctx, l.requester, l.requester.Settings().Timeout/3, history.LogOffset{}, fromLeader)
 	if source != nil {
-		end = source.end
+		end = source.End
 	}
 	return end, source, err
 }
@@ -108,7 +110,7 @@ func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source
 //
 // Compaction may replace a record before until by one after it, and Read then misses that key. To get all keys, use Records.
 func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error {
-	return l.read(ctx, span{from: l.from, until: until}, f)
+	return exported(l.read(ctx, span{from: l.from, until: until}, f))
 }
 
 // Compacted reports whether the current or last read has skipped offsets that compaction removed. A reader that resumed from an
@@ -119,21 +121,21 @@ func (l *Log) Compacted() bool { return l.compacted.Load() }
 // the member that served it was last up to date, or zero if that is unknown.
 func (l *Log) Stale() (lastContact time.Time, stale bool) {
 	if source := l.stale.Load(); source != nil {
-		return source.currentAt, true
+		return source.CurrentAt, true
 	}
 	return time.Time{}, false
 }
 
 // span is the part of the log that a read covers.
 type span struct {
-	from     int64       // an offset, FromEarliest or FromLatest
-	until    int64       // negative: no end
-	complete bool        // until moves on to include the records that have replaced compacted ones
-	source   *memberCopy // set for a stale read
+	from     int64        // an offset, FromEarliest or FromLatest
+	until    int64        // negative: no end
+	complete bool         // until moves on to include the records that have replaced compacted ones
+	source   *follow.Copy // set for a stale read
 }
 
 func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error) {
-	ctx, done := l.requester.untilClosed(ctx)
+	ctx, done := l.requester.UntilClosed(ctx)
 	defer done()
 
 	if s.from == FromLatest {
@@ -141,11 +143,12 @@ func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error
 			return err
 		}
 	}
-	r := l.requester.newReader(max(s.from, 0))
-	defer r.close()
-	r.wanted.Store(s.until)
-	if s.source != nil && s.from < s.source.end {
-		r.pin(s.source)
+	r := follow.NewReader(l.requester, follow.Options{})
+	defer r.Disconnect()
+	r.StartAt(max(s.from, 0))
+	r.ReadUntil(s.until)
+	if s.source != nil && s.from < s.source.End {
+		r.Pin(s.source)
 	}
 	l.stale.Store(s.source)
 	l.compacted.Store(false)
@@ -155,25 +158,25 @@ func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error
 	}
 	// End by the reader's position, not by the offset of the last record: compaction may have removed the
 	// records just before the offset until.
-	for s.until < 0 || r.position.offset < s.until {
-		l.monitor.addReading(pending)
-		got, err := r.next(ctx)
-		l.monitor.addReading(-pending)
+	for s.until < 0 || r.Position.Offset < s.until {
+		l.requester.Monitor.AddReading(pending)
+		got, err := r.Next(ctx)
+		l.requester.Monitor.AddReading(-pending)
 		switch {
-		case s.from == FromEarliest && r.position.lastEpoch < 0 && r.position.offset < got.logStart:
-			r.position.offset = got.logStart // with topic.mode=opaque, old records are deleted
+		case s.from == FromEarliest && r.Position.LastEpoch < 0 && r.Position.Offset < got.LogStart:
+			r.Position.Offset = got.LogStart // with topic.mode=opaque, old records are deleted
 			continue
 		case err != nil:
 			return err
-		case got.gap:
+		case got.Gap:
 			l.compacted.Store(true)
 		}
-		if got.gap && s.complete && s.until >= 0 {
+		if got.Gap && s.complete && s.until >= 0 {
 			// The member's snapshot, and so every replacement, ends before its high watermark.
-			s.until = max(s.until, got.end)
-			r.wanted.Store(s.until)
+			s.until = max(s.until, got.End)
+			r.ReadUntil(s.until)
 		}
-		err = got.each(func(b record.Batch, rec record.Record) error {
+		err = got.Each(func(b record.Batch, rec record.Record) error {
 			if s.until >= 0 && rec.Offset >= s.until {
 				return nil
 			}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/fakemember"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -14,7 +15,7 @@ import (
 func TestAppendEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lost := false
-		address := startBroker(t, func(m *wire.MetadataResponse) any {
+		address := fakemember.StartLeader(t, func(m *wire.MetadataResponse) any {
 			if lost {
 				m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/history"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
@@ -71,7 +72,7 @@ type budget struct {
 func (b *budget) reset(end int64) {
 	b.keyBytes, b.wantedBytes, b.heldBytes, b.batch = 0, 0, 0, nil
 	firstPass := b.survey != nil && b.survey.first == 0
-	if firstPass || end < b.survivors.end.offset {
+	if firstPass || end < b.survivors.end.Offset {
 		b.forget()
 	}
 	if b.survey != nil {
@@ -83,9 +84,9 @@ func (b *budget) reset(end int64) {
 func (b *budget) forget() { b.survey, b.survivors = nil, survivors{} }
 
 // isOutdated reports whether the survivors may be those of another history than the one that is being read.
-func (b *budget) isOutdated(reading logOffset) bool {
+func (b *budget) isOutdated(reading history.LogOffset) bool {
 	found := b.survivors.end
-	return len(b.survivors.parts) > 0 && (found.cluster != reading.cluster || found.epoch != reading.epoch)
+	return len(b.survivors.parts) > 0 && (found.Cluster != reading.Cluster || found.Epoch != reading.Epoch)
 }
 
 func (b *budget) wants(key string) bool { return b.keep == nil || b.keep(key) }
@@ -188,7 +189,7 @@ const (
 )
 
 // conclude judges entries that are complete up to an offset, and prepares the next load if one is needed.
-func (b *budget) conclude(working *entries, end logOffset) (outcome, error) {
+func (b *budget) conclude(working *entries, end history.LogOffset) (outcome, error) {
 	if b.survey != nil {
 		return b.concludeSurvey(end)
 	}
@@ -203,7 +204,7 @@ func (b *budget) conclude(working *entries, end logOffset) (outcome, error) {
 	return loadAgain, nil
 }
 
-func (b *budget) concludeSurvey(end logOffset) (outcome, error) {
+func (b *budget) concludeSurvey(end history.LogOffset) (outcome, error) {
 	for _, key := range b.survey.keys {
 		b.survivors.add(key)
 		if b.survivors.keyBytes > b.max {

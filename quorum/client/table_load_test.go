@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/history"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -76,7 +77,7 @@ func TestTableLoadsAgainIfItCannotContinueItsLog(t *testing.T) {
 	runLoads(t, map[string]loadCase{
 		"a shorter log":       {script: []fetchStep{loadsA, {from: 1, code: raft.OffsetOutOfRange}, loadsOnlyZ}, want: "z"},
 		"a corrupt batch":     {script: []fetchStep{loadsA, {from: 1, batches: corruptAt(1), end: 2}, loadsOnlyZ}, want: "z"},
-		"a jump of the epoch": {script: []fetchStep{loadsA, {from: 1, epoch: 2 + maxElections, end: 1}, loadsOnlyZ}, want: "z"},
+		"a jump of the epoch": {script: []fetchStep{loadsA, {from: 1, epoch: 2 + history.MaxElections, end: 1}, loadsOnlyZ}, want: "z"},
 		"a lost epoch":        {script: []fetchStep{loadsA, skipsToZ(fetchStep{epoch: 2, diverged: true})}, want: "z"},
 		"only an election":    {script: []fetchStep{loadsA, {from: 1, epoch: 2, batches: batchesAt(1, "b"), end: 2}}, want: "a b"},
 	})

@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"maps"
 	"math"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/history"
 )
 
 // The log's history may exceed TableOptions.MaxBytes although its end does not. A loader then first finds out which records
@@ -13,8 +15,8 @@ import (
 type survivors struct {
 	offsets  map[int64]bool
 	keyBytes int
-	parts    []surveyedPart // in the order of their hashes, without gaps
-	end      logOffset      // of the last part
+	parts    []surveyedPart    // in the order of their hashes, without gaps
+	end      history.LogOffset // of the last part
 }
 
 // surveyedPart is the keys up to a hash. Their survivors are known before an offset.
@@ -45,8 +47,8 @@ func (s *survivors) add(key surveyedKey) {
 }
 
 // finishPart records that all survivors up to a hash have been added.
-func (s *survivors) finishPart(lastHash uint64, end logOffset) {
-	s.parts, s.end = append(s.parts, surveyedPart{lastHash: lastHash, end: end.offset}), end
+func (s *survivors) finishPart(lastHash uint64, end history.LogOffset) {
+	s.parts, s.end = append(s.parts, surveyedPart{lastHash: lastHash, end: end.Offset}), end
 }
 
 // survey finds the survivors among more keys than a table may hold. It keeps only a hash and an offset for each key. If even those

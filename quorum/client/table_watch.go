@@ -57,7 +57,7 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 				return
 			}
 		}
-		events := slices.Values([]Event{{Kind: EventLoaded, Entry: Entry{Offset: state.position.offset}}})
+		events := slices.Values([]Event{{Kind: EventLoaded, Entry: Entry{Offset: state.position.Offset}}})
 		for reported := 0; ; {
 			for e := range events {
 				if !yield(e, nil) {
@@ -65,7 +65,7 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 				}
 			}
 			seen := state
-			if !t.awaitChange(ctx, seen.entries, &reported, func(err error) bool { return yield(Event{}, err) }) {
+			if !t.awaitChange(ctx, seen.entries, &reported, func(err error) bool { return yield(Event{}, exported(err)) }) {
 				return
 			}
 			t.mu.Lock()
@@ -98,7 +98,7 @@ func (t *Table) awaitChange(ctx context.Context, seen *entries, reported *int, r
 		select {
 		case <-s.replaced:
 		case <-ctx.Done():
-			report(t.requester.interrupted(ctx, nil))
+			report(t.requester.Interrupted(ctx, nil))
 			return false
 		}
 	}

@@ -20,7 +20,7 @@ func TestTxnSeesItsOwnWritesAndSendsEachKeyOnce(t *testing.T) {
 			if e, _ := tx.Get("k"); string(e.Value) != "new" {
 				t.Errorf("got %q, want the transaction's own value", e.Value)
 			}
-			if sent := tx.batch().records; len(sent) != 1 || len(sent[0].Headers) != 1 {
+			if sent := tx.batch().Records; len(sent) != 1 || len(sent[0].Headers) != 1 {
 				t.Fatalf("it would send %+v, want one record with one condition", sent)
 			}
 			return nil

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/internal/shellquote"
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/failure"
+	"github.com/kraft-operator/kraft-operator/quorum/client/internal/session"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
@@ -108,7 +110,7 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 		switch {
 		case err == nil && request == nil:
 			return w.result(v), nil
-		case err != nil && expired(ctx) && (last != nil || w.requestEpoch > 0):
+		case err != nil && failure.Expired(ctx) && (last != nil || w.requestEpoch > 0):
 			// The context ended during a request, so err says little. Prefer the last reason for waiting.
 			return nil, w.failed(ctx, cmp.Or(last, err))
 		}
@@ -127,7 +129,7 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 		}
 		wait, ok := errors.AsType[transient](err)
 		if !ok {
-			return nil, fmt.Errorf("%s: %w", w.name, err)
+			return nil, fmt.Errorf("%s: %w", w.name, exported(err))
 		}
 		last = wait
 		if tell != nil && told != wait.Error() && !errors.Is(wait, errNoFetchYet) {
@@ -139,13 +141,6 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 		}
 		why = nil
 	}
-}
-
-// expired reports whether a context has ended or its deadline has passed. A dialer with the same
-// deadline may time out just before the context does.
-func expired(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && time.Until(deadline) <= 0
 }
 
 // inspect queries the leader, and returns its view and the request that still has to be sent. A nil
@@ -193,8 +188,8 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 	var code int16
 	var message *string
 	name := kmsg.NameForKey(request.Key())
-	err := w.c.withConn(ctx, changeTimeout, v.leader, func(k *conn) (err error) {
-		if _, ok := k.versions.Of(request.Key()); !ok {
+	err := session.WithConn(ctx, w.c.settings(), changeTimeout, v.leader, func(k *session.Conn) (err error) {
+		if !k.Serves(request.Key()) {
 			code, message = int16(raft.UnsupportedVersion), new("it does not serve "+name)
 			return nil
 		}
@@ -204,20 +199,20 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 		switch request := request.(type) {
 		case *kmsg.AddRaftVoterRequest:
 			resp := kmsg.NewPtrAddRaftVoterResponse()
-			err = k.request(request, 0, resp)
+			err = k.Request(request, 0, resp)
 			code, message = resp.ErrorCode, resp.ErrorMessage
 		case *kmsg.RemoveRaftVoterRequest:
 			resp := kmsg.NewPtrRemoveRaftVoterResponse()
-			err = k.request(request, 0, resp)
+			err = k.Request(request, 0, resp)
 			code, message = resp.ErrorCode, resp.ErrorMessage
 		}
 		w.responded = err == nil
 		return err
 	})
 	if err == nil {
-		err = check(code, message)
+		err = failure.Check(code, message)
 	}
-	refusal, ok := errors.AsType[*Error](err)
+	refusal, ok := errors.AsType[*failure.Error](err)
 	switch {
 	case err == nil:
 		return nil
@@ -263,9 +258,9 @@ func (w *change) failed(ctx context.Context, why error) error {
 		end = "interrupted"
 	}
 	if w.uncertain || w.appended.Quorum != nil {
-		return fmt.Errorf("%s: %s: %w; %w: see quorum describe status", w.name, end, why, ErrUnsettled)
+		return fmt.Errorf("%s: %s: %w; %w: see quorum describe status", w.name, end, exported(why), ErrUnsettled)
 	}
-	return fmt.Errorf("%s: %s: %w; the voters are unchanged", w.name, end, why)
+	return fmt.Errorf("%s: %s: %w; the voters are unchanged", w.name, end, exported(why))
 }
 
 // addition returns the request that adds the voter.

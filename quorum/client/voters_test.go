@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/fakemember"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -34,22 +35,13 @@ var (
 	dirB = raft.UUID{0xB}
 )
 
-// nowInstant is the leader's clock.
-const nowInstant = raft.Instant(time.Hour)
-
-// afterAWhile is a response of a server whose clock has advanced beyond nowInstant.
-type afterAWhile struct {
-	response any
-	elapsed  time.Duration
-}
-
 func fresh(id raft.NodeID, directory raft.UUID) raft.ReplicaProgress {
-	return raft.ReplicaProgress{Key: raft.ReplicaKey{ID: id, DirectoryID: directory}, LogEnd: 100, LastFetch: nowInstant, LastCaughtUp: nowInstant}
+	return raft.ReplicaProgress{Key: raft.ReplicaKey{ID: id, DirectoryID: directory}, LogEnd: 100, LastFetch: fakemember.Now, LastCaughtUp: fakemember.Now}
 }
 
 func silent(id raft.NodeID, directory raft.UUID) raft.ReplicaProgress {
 	p := fresh(id, directory)
-	p.LastFetch, p.LastCaughtUp = nowInstant.Add(-time.Minute), nowInstant.Add(-time.Minute)
+	p.LastFetch, p.LastCaughtUp = fakemember.Now.Add(-time.Minute), fakemember.Now.Add(-time.Minute)
 	return p
 }
 
@@ -66,7 +58,7 @@ func startLeader(t *testing.T, n int, edit func(*fakeLeader)) *fakeLeader {
 		edit(l)
 	}
 	started := time.Now()
-	l.address = startServer(t, wire.Peers, func(self wire.Node, body any) any {
+	l.address = fakemember.Start(t, wire.Peers, func(self wire.Node, body any) any {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		switch body.(type) {
@@ -77,7 +69,7 @@ func startLeader(t *testing.T, n int, edit func(*fakeLeader)) *fakeLeader {
 			state.Voters = l.advance(state.Voters, time.Since(started))
 			state.Observers = l.advance(state.Observers, time.Since(started))
 			state.Nodes = []raft.Voter{{Key: raft.ReplicaKey{ID: 0}, Endpoints: []raft.Endpoint{{Name: "ADMIN", Host: "q-0", Port: 9}, {Name: "PEERS", Host: self.Host, Port: self.Port}}}}
-			return afterAWhile{response: state, elapsed: time.Since(started)}
+			return fakemember.AfterAWhile{Response: state, Elapsed: time.Since(started)}
 		}
 		request := body.(raft.Request)
 		l.asked = append(l.asked, request)

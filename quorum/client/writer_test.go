@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,7 +126,7 @@ func TestUpdateRunsAgainOnlyIfTheLogProvesThatItsAttemptFailed(t *testing.T) {
 func TestUpdateRunsAgainAfterARecoveryDuringItsFunction(t *testing.T) {
 	for name, c := range map[string]struct{ idle, outage, afterRecovery time.Duration }{
 		// The outage closes the reader's connection, as a real recovery does. Otherwise the write could get that connection.
-		"only a new connection shows it":  {idle: keepAfterCallFor + 2*keepIdleFor, outage: time.Second},
+		"only a new connection shows it":  {idle: 6 * time.Minute, outage: time.Second}, // the kept connection has expired
 		"only the table's reader sees it": {afterRecovery: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -151,92 +149,4 @@ func TestUpdateRunsAgainAfterARecoveryDuringItsFunction(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A write that has timed out stays in its batch, which is retried for the other write in it.
-func TestARetryDoesNotReplaceTheNextValueOfACallerThatGaveUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		var values []string
-		recovers := time.Now().Add(time.Second)
-		log := logOfLeader(t, func(records []record.Record) raft.ErrorCode {
-			if len(records) > 1 && time.Now().Before(recovers) {
-				return raft.RequestTimedOut
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for _, each := range records {
-				values = append(values, string(each.Value))
-			}
-			return raft.NoError
-		})
-		must(log.Append(t.Context(), []byte("k"), []byte("connected")))
-
-		var others sync.WaitGroup
-		for _, value := range []string{"alone", "patient"} {
-			others.Go(func() { must(log.Append(t.Context(), []byte("other"), []byte(value))) })
-			synctest.Wait()
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if _, err := log.Append(ctx, []byte("k"), []byte("old")); !errors.Is(err, ErrUnknownOutcome) {
-			t.Errorf("got %v, want an unknown outcome", err)
-		}
-		must(log.Append(t.Context(), []byte("k"), []byte("new")))
-		others.Wait()
-
-		if got, want := strings.Join(values, " "), "connected alone patient old new"; got != want {
-			t.Errorf("the log has %q, want %q", got, want)
-		}
-	})
-}
-
-func TestATombstoneIsNotHeldUpByAValueAtAFullVolume(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := logOfLeader(t, func(records []record.Record) raft.ErrorCode {
-			for _, each := range records {
-				if each.Value != nil {
-					return raft.KafkaStorageError
-				}
-			}
-			return raft.NoError
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-
-		var writers sync.WaitGroup
-		for _, value := range [][]byte{nil, []byte("value"), nil} {
-			writers.Go(func() {
-				_, err := log.Append(ctx, []byte("k"), value)
-				if (err == nil) != (value == nil) || (err != nil && !hasCode(err, raft.KafkaStorageError)) {
-					t.Errorf("append %q: %v", value, err)
-				}
-			})
-			synctest.Wait()
-		}
-		writers.Wait()
-	})
-}
-
-// logOfLeader returns a Log whose leader takes a millisecond for each batch, and responds as the function says.
-func logOfLeader(t *testing.T, respond func([]record.Record) raft.ErrorCode) *Log {
-	t.Helper()
-	leader := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-		switch r := body.(type) {
-		case *wire.MetadataRequest:
-			return &wire.MetadataResponse{Brokers: []wire.Node{self}, InSync: []raft.NodeID{0}, Epoch: 1}
-		case *wire.ProduceRequest:
-			time.Sleep(time.Millisecond)
-			var records []record.Record
-			for each, err := range must(record.Parse(r.Records)).Records() {
-				records = append(records, must(each, err))
-			}
-			return &wire.ProduceResponse{Error: respond(records)}
-		default:
-			return &wire.InitProducerIDResponse{ProducerID: 1}
-		}
-	})
-	log := must(newClient(t).OpenLog([]string{leader}, FromLatest))
-	t.Cleanup(log.Close)
-	return log
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -152,7 +153,7 @@ func plantAll(t *testing.T, bugs []planted) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts := map[string]string{}
+	texts, declaring := map[string]string{}, map[string]bool{"raft": true}
 	for _, b := range slices.Concat(bugs, []planted{assertionsOff}) {
 		for _, e := range b.edits {
 			text, ok := texts[e.file]
@@ -167,7 +168,9 @@ func plantAll(t *testing.T, bugs []planted) string {
 				t.Fatalf("bug %q: %s has %d places that read %q, want 1: follow the code with the bug", b.name, e.file, n, e.old)
 			}
 			name := "Planted"
-			if !strings.HasPrefix(e.file, "raft/") && !strings.HasPrefix(e.file, "client/") {
+			if strings.HasPrefix(e.file, "client/") { // not every file of the client imports raft
+				declaring[path.Dir(e.file)] = true
+			} else if !strings.HasPrefix(e.file, "raft/") {
 				name = "raft.Planted"
 			}
 			condition := fmt.Sprintf("(%s == %q)", name, b.name)
@@ -177,8 +180,8 @@ func plantAll(t *testing.T, bugs []planted) string {
 			texts[e.file] = strings.Replace(text, e.old, strings.ReplaceAll(e.new, "BUG", condition), 1)
 		}
 	}
-	for _, pkg := range []string{"raft", "client"} { // not every file of the client imports raft
-		texts[pkg+"/planted.go"] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar Planted = os.Getenv(%q)\n", pkg, plantedVariable)
+	for pkg := range declaring {
+		texts[pkg+"/planted.go"] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar Planted = os.Getenv(%q)\n", path.Base(pkg), plantedVariable)
 	}
 	replace := map[string]string{}
 	for file, text := range texts {

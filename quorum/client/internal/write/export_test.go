@@ -1,0 +1,3 @@
+package write
+
+const MaxSharedBytes = maxSharedBytes
