@@ -26,7 +26,7 @@ func (s *syncer) checkFallback() {
 	}
 	if s.Fallback != "" {
 		_, err := s.readFallback()
-		s.warn("Cannot use the fallback", err)
+		s.Warn("Cannot use the fallback", err)
 	}
 }
 
@@ -48,9 +48,9 @@ func (s *syncer) fallBackIfDue(ctx context.Context, began time.Time, loadErr err
 	}
 
 	s.outageBegan = time.Time{}
-	s.warn("Not using the fallback, because this is no outage", refusal)
+	s.Warn("Not using the fallback, because this is no outage", refusal)
 	if refusal == nil && ctx.Err() == nil {
-		s.warn("Cannot use the fallback", s.writeFallback())
+		s.Warn("Cannot use the fallback", s.writeFallback())
 	}
 }
 

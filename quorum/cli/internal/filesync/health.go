@@ -12,12 +12,12 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/sidecar"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/promtext"
 )
 
 var (
 	errNotWritten = errors.New("the files have not been written yet")
-	errNoContact  = errors.New("no member responds with current data")
 	errReplaced   = errors.New("the directory was deleted or replaced, and has not been written since")
 	errStale      = errors.New("the files may be out of date")
 )
@@ -40,10 +40,10 @@ type state struct {
 	Result
 	// notReady is why the process is not ready. An outage of the quorum is no such reason, or it would take all Pods that
 	// have this sidecar out of their Services.
-	notReady    error
-	lastContact time.Time // before the first contact, the start of the process
+	notReady error
+	contact  sidecar.Contact
 
-	writeErr, repairErr, contactErr error // the last attempt's
+	writeErr, repairErr error // the last attempt's
 
 	announcements int // counts the states that the programs must be told about
 	receivers     []receiverState
@@ -120,7 +120,7 @@ func (h *health) ready() (string, error) {
 	if s.Fallback {
 		return "ok; using the fallback", s.notReady
 	}
-	return fmt.Sprintf("ok; last contact %s ago", time.Since(s.lastContact).Round(time.Second)), s.notReady
+	return s.contact.ReadyText(), s.notReady
 }
 
 func (h *health) status(r *http.Request) any {
@@ -136,7 +136,7 @@ func (h *health) status(r *http.Request) any {
 		status.Origin = s.inUse()
 	}
 	status.Prefix = h.prefix
-	problem := cmp.Or(s.rejection(), s.contactErr)
+	problem := cmp.Or(s.rejection(), s.contact.Err)
 	if s.Fallback || status.Fallback { // the program may not have accepted the keys yet
 		problem = joinInLine([]error{errFallback, problem})
 	}
@@ -148,8 +148,8 @@ func (h *health) status(r *http.Request) any {
 
 func (h *health) writeMetrics(w *promtext.Writer) {
 	s := h.observe()
-	age := time.Since(s.lastContact).Seconds()
-	rejected := s.rejection() != nil || cannotLoad(s.contactErr)
+	age := time.Since(s.contact.Last).Seconds()
+	rejected := s.rejection() != nil || cannotLoad(s.contact.Err)
 	w.Gauge("quorum_sync_last_contact_age_seconds", "Time since the last contact with the quorum, or since the start.", age)
 	w.Gauge("quorum_sync_ready", "1 if /readyz succeeds.", promtext.Bool(s.notReady == nil))
 	w.Gauge("quorum_sync_rejected", "1 while the current keys are not written, or the program rejects them.", promtext.Bool(rejected))

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/sidecar"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
@@ -100,7 +101,7 @@ func (s *syncer) notify(ctx context.Context, r receiver) error {
 		if err != nil && ctx.Err() != nil {
 			return cmp.Or(last, err) // an interrupted request says less about the program
 		}
-		if s.warnOf(series{message: "The notification failed; retrying", url: r.name}, err) {
+		if s.WarnOf(sidecar.Series{Message: "The notification failed; retrying", URL: r.name}, err) {
 			s.Log.Info("The notification succeeded after failures", "url", r.name)
 		}
 		if err == nil {

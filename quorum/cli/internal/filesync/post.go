@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/sidecar"
 )
 
 const excerptBytesMax = 300
@@ -38,7 +40,7 @@ func (s *syncer) post(ctx context.Context, url string) error {
 	}
 	body, _ := io.ReadAll(io.LimitReader(response.Body, excerptBytesMax+1)) // a part of it helps too
 	summary := fmt.Sprint("the response is ", response.StatusCode, " ", http.StatusText(response.StatusCode))
-	return &detailedError{summary: strings.TrimSpace(summary), details: excerpt(string(body))}
+	return &sidecar.DetailedError{Summary: strings.TrimSpace(summary), Details: excerpt(string(body))}
 }
 
 // explain describes a request without a response. The errors of net/http can have a local port, the time, or the program's output.
@@ -58,7 +60,7 @@ func (s *syncer) explain(err error) error {
 	case isOperation:
 		return operation.Err
 	}
-	return &detailedError{summary: summary, details: excerpt(err.Error())}
+	return &sidecar.DetailedError{Summary: summary, Details: excerpt(err.Error())}
 }
 
 // excerpt returns the start of a text as one printable line.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/sidecar"
 )
 
 // The loop wakes at each response of the quorum, and a check reads the metadata of every file.
@@ -47,9 +48,9 @@ func TestTheLoopSleepsUntilItsNextTask(t *testing.T) {
 			state state
 			want  time.Duration
 		}{
-			"report a loss of contact": {state: state{lastContact: now.Add(-time.Second)}, want: 9 * time.Second},
-			"repeat a write":           {state: state{lastContact: now, writeErr: syscall.ENOSPC}, want: retryInterval},
-			"repair during an outage":  {state: state{lastContact: now.Add(-time.Hour), contactErr: errNoContact}, want: repairInterval},
+			"report a loss of contact": {state: state{contact: sidecar.Contact{Last: now.Add(-time.Second)}}, want: 9 * time.Second},
+			"repeat a write":           {state: state{contact: sidecar.Contact{Last: now}, writeErr: syscall.ENOSPC}, want: retryInterval},
+			"repair during an outage":  {state: state{contact: sidecar.Contact{Last: now.Add(-time.Hour), Err: syscall.ECONNREFUSED}}, want: repairInterval},
 		} {
 			s := &syncer{Options: Options{Timeout: 10 * time.Second}, health: &health{state: test.state}, verified: now}
 			if got := s.untilNextTask(now.Add(retryInterval)); got != test.want {
