@@ -49,7 +49,7 @@ func TestExamplesRun(t *testing.T) {
 		}
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)
-			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") ||
+			if cmd.Name() == "dev" || cmd.Name() == "run" || cmd.Name() == "serve" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") ||
 				strings.Contains(line, "s3://") || cmd.Name() == "watch" || cmd.Name() == "sync" && !strings.Contains(line, "--once") {
 				continue
 			}

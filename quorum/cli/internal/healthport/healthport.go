@@ -1,4 +1,5 @@
-// Package healthport serves the flag --health of the commands that keep running: backup run, sync and apply --watch.
+// Package healthport serves the flag --health of the commands that keep running: backup run, sync, serve and
+// apply --watch.
 //
 // Do not rely on this package: it may change with any release.
 package healthport
