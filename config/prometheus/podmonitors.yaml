@@ -30,7 +30,7 @@ spec:
     - sourceLabels: [__meta_kubernetes_pod_label_kraft_operator_io_quorum]
       targetLabel: quorum
 ---
-# The sidecars that run quorum sync. Give their Pods this label, and name the port of --health "sync".
+# The sidecars that run quorum sync or serve. Give their Pods this label, and name the port of --health "sync".
 # Writers get the same label, and name their ports "apply" and "git-sync".
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
