@@ -124,6 +124,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 func TestPlantedPatchesStillApply(t *testing.T) {
 	plantAll(t, coreBugs)
 	plantAll(t, slices.Concat(wholeBugs, clientBugs))
+	plantAll(t, serveBugs)
 }
 
 // No single planted bug makes a leader load a snapshot, because a leader has all committed records. So
@@ -168,7 +169,7 @@ func plantAll(t *testing.T, bugs []planted) string {
 				t.Fatalf("bug %q: %s has %d places that read %q, want 1: follow the code with the bug", b.name, e.file, n, e.old)
 			}
 			name := "Planted"
-			if strings.HasPrefix(e.file, "client/") { // not every file of the client imports raft
+			if strings.HasPrefix(e.file, "client/") || strings.HasPrefix(e.file, "cli/") { // few of these files import raft
 				declaring[path.Dir(e.file)] = true
 			} else if !strings.HasPrefix(e.file, "raft/") {
 				name = "raft.Planted"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -62,8 +63,8 @@ func TestAnyKeyAndValueComesBackUnchanged(t *testing.T) {
 		}
 
 		for _, path := range []string{"app/?recurse", "app/?recurse&pretty"} {
-			if diff := cmp.Diff(want, p.expect("GET "+path, "", 200, "").pairs()); diff != "" {
-				t.Errorf("GET %s (-want +got):\n%.2000s", path, diff)
+			if got := p.expect("GET "+path, "", 200, "").pairs(); !reflect.DeepEqual(got, want) { // cmp is slow for large values
+				t.Errorf("GET %s (-want +got):\n%.2000s", path, cmp.Diff(want, got))
 			}
 		}
 	})

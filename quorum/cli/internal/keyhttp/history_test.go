@@ -84,7 +84,8 @@ func runWorld(t *testing.T, seed uint64) *history {
 	defer cancel()
 	var watchers []*watcher
 	for i := range w.sidecars {
-		for _, path := range []string{tree + "?recurse", tree + "?recurse&stale", flat + "a?consistent"} {
+		ofFlat := []string{flat + "a?consistent", flat + "?recurse", flat + "?recurse&stale"}[i]
+		for _, path := range []string{tree + "?recurse", tree + "?recurse&stale", ofFlat} {
 			watching := &watcher{world: w, sidecar: i, path: path}
 			watchers = append(watchers, watching)
 			background.Go(func() { watching.run(ctx) })
@@ -177,7 +178,7 @@ func (w *world) isolateLeader() {
 	w.outage()
 }
 
-// loseResponses lets the writes of two sidecars commit without their knowledge.
+// loseResponses lets the writes of two sidecars commit without their knowledge, until they time out.
 func (w *world) loseResponses() {
 	for _, host := range w.hosts[1:] {
 		for _, m := range w.q.Members {
@@ -185,6 +186,7 @@ func (w *world) loseResponses() {
 			defer w.q.Net.Heal(m.IP, host)
 		}
 	}
+	time.Sleep(testTimeout)
 	w.outage()
 }
 
@@ -279,7 +281,7 @@ func (h *history) add(called int64, s step, v verdict) {
 	h.verdicts[v]++
 }
 
-// read sends a read of the tree or of a key in flat, and records it unless it is stale. It reports
+// read sends a read of a folder or of a key in flat, and records it unless it is stale. It reports
 // whether the read has succeeded.
 func (h *history) read(ctx context.Context, p *process, path string) (response, bool) {
 	called := h.clock.Add(1)
@@ -292,10 +294,10 @@ func (h *history) read(ctx context.Context, p *process, path string) (response, 
 	key, _, _ := strings.Cut(path, "?")
 	h.checkIndex(key, got)
 	f := folderOf(got)
-	s := step{root: tree, expect: map[int]string{0: f[0], 1: f[1], 2: f[2]}}
+	s := step{root: key, expect: map[int]string{0: f[0], 1: f[1], 2: f[2]}}
 	if key == tree {
 		h.checkWhole(got)
-	} else {
+	} else if key != flat {
 		s = step{root: flat, expect: map[int]string{slotOf(key): f[slotOf(key)]}}
 	}
 	if !strings.Contains(path, "stale") {
