@@ -20,7 +20,15 @@ import (
 
 func init() { optional[etcdKind] = func(o *options) system { return etcd{program: o.etcd} } }
 
-type etcd struct{ program string }
+type etcd struct {
+	program string
+	watches bool // each client that writes also watches its keys
+}
+
+func (e etcd) workingLikeTables() system {
+	e.watches = true
+	return e
+}
 
 func (e etcd) command(_ context.Context, c *cluster, m *member) ([]string, error) {
 	scheme := "http://"
@@ -50,8 +58,8 @@ func (e etcd) command(_ context.Context, c *cluster, m *member) ([]string, error
 	return args, nil
 }
 
-func (etcd) putCommand(c *cluster, m *member, key, value string) []string {
-	return []string{beside("bench-etcdput"), adminProperties(c), m.Client, key, value}
+func (etcd) keyCommand(c *cluster, m *member, words ...string) []string {
+	return append([]string{beside("bench-etcdput"), adminProperties(c), m.Client}, words...)
 }
 
 type etcdStatus struct {
@@ -81,7 +89,7 @@ func (e etcd) handOver(ctx context.Context, _ *cluster, leader, successor *membe
 	return ask(ctx, http.MethodPost, leader.Admin+"/v3/maintenance/transfer-leadership", fmt.Sprintf(`{"targetID":%q}`, s.Header.MemberID), nil)
 }
 
-func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
+func (e etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 	// With gRPC's default backoff of a second, the client would still avoid the first member of a rolling
 	// restart when the last one stops.
 	eager := grpc.WithConnectParams(grpc.ConnectParams{
@@ -90,6 +98,16 @@ func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 	kv, err := clientv3.New(clientv3.Config{
 		Endpoints: c.bootstrap(leader, w), TLS: c.credentials.certificate, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager},
 	})
+	if err == nil && e.watches {
+		events := kv.Watch(kv.Ctx(), "", clientv3.WithPrefix())
+		go func() {
+			for response := range events { // until the client is closed
+				if err := response.Err(); err != nil && kv.Ctx().Err() == nil {
+					c.fail(fmt.Errorf("a writer's watch: %w", err))
+				}
+			}
+		}()
+	}
 	return etcdClient{kv}, err
 }
 

@@ -17,10 +17,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-func init() { optional[natsKind] = func(o *options) system { return nats{o.nats} } }
+func init() { optional[natsKind] = func(o *options) system { return nats{program: o.nats} } }
 
 // nats is a key-value bucket of NATS JetStream, with three replicas that sync every write.
-type nats struct{ program string }
+type nats struct {
+	program string
+	pings   bool // each watcher pings its member every second
+}
+
+func (n nats) workingLikeTables() system {
+	n.pings = true
+	return n
+}
 
 const bucket = "bench"
 
@@ -66,9 +74,9 @@ func (nats) state(ctx context.Context, m *member) (state, error) {
 	return state{Leads: stream.CachedInfo().Cluster.Leader == fmt.Sprintf("n%d", m.ID)}, nil
 }
 
-func dialNATS(m *member) (jetstream.JetStream, error) {
+func dialNATS(m *member, options ...natsclient.Option) (jetstream.JetStream, error) {
 	// The client learns the other members from this one. It reconnects as eagerly as those of the other systems.
-	options := []natsclient.Option{natsclient.Timeout(time.Minute), natsclient.ReconnectWait(retryBackoff), natsclient.ReconnectJitter(0, 0)}
+	options = append(options, natsclient.Timeout(time.Minute), natsclient.ReconnectWait(retryBackoff), natsclient.ReconnectJitter(0, 0))
 	if certificate := m.credentials.certificate; certificate != nil {
 		options = append(options, natsclient.Secure(certificate))
 	}
@@ -85,8 +93,8 @@ type natsClient struct {
 	kv   jetstream.KeyValue
 }
 
-func openBucket(ctx context.Context, m *member) (natsClient, error) {
-	js, err := dialNATS(m)
+func openBucket(ctx context.Context, m *member, options ...natsclient.Option) (natsClient, error) {
+	js, err := dialNATS(m, options...)
 	if err != nil {
 		return natsClient{}, err
 	}
@@ -102,12 +110,17 @@ func (nats) connect(_ *cluster, leader *member, _ workload) (client, error) {
 }
 
 // watch gives each reader its own connection, and spreads them over the three members.
-func (nats) watch(_ context.Context, c *cluster, _ *member) (reading, error) {
+func (n nats) watch(_ context.Context, c *cluster, _ *member) (reading, error) {
+	var options []natsclient.Option
+	if n.pings {
+		options = []natsclient.Option{natsclient.PingInterval(time.Second)}
+	}
+
 	starting := make(chan struct{}, 16) // the cluster agrees on each new watcher, and times out if thousands wait for that
 	return func(ctx context.Context, i int, got func(int, []byte)) error {
 		starting <- struct{}{}
 		var watcher jetstream.KeyWatcher
-		opened, err := openBucket(ctx, c.members[i%voters])
+		opened, err := openBucket(ctx, c.members[i%voters], options...)
 		if err == nil {
 			defer opened.close()
 			watcher, err = opened.kv.WatchAll(ctx, jetstream.UpdatesOnly())

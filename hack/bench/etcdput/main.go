@@ -1,6 +1,7 @@
 //go:build etcd
 
-// Etcdput writes one key with etcd's client and exits, as `etcdctl put` does. The benchmark compares it with `quorum put`.
+// Etcdput writes or deletes one key with etcd's client and exits, as `etcdctl put` and `etcdctl del` do.
+// The benchmark compares it with `quorum put` and `quorum delete`.
 package main
 
 import (
@@ -24,10 +25,16 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 4 {
-		return errors.New("want a file with the TLS settings, an address, a key and a value")
+	var op clientv3.Op
+	switch {
+	case len(args) == 5 && args[2] == "put":
+		op = clientv3.OpPut(args[3], args[4])
+	case len(args) == 4 && args[2] == "delete":
+		op = clientv3.OpDelete(args[3])
+	default:
+		return errors.New("want a file with the TLS settings, an address, and then put KEY VALUE or delete KEY")
 	}
-	properties, address, key, value := args[0], args[1], args[2], args[3]
+	properties, address := args[0], args[1]
 
 	user, err := client.Load(properties)
 	if err != nil {
@@ -43,6 +50,6 @@ func run(args []string) error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_, err = kv.Put(ctx, key, value)
+	_, err = kv.Do(ctx, op)
 	return err
 }

@@ -104,6 +104,7 @@ var (
 	putRate    = figure(tableColumns, "puts=256", "values/s", "Writes per second with 256 writers in one client").asRate()
 	afterPause = figure(tableColumns, "rare=pause", "p50-ms", "Write latency after a pause of 45 s, median, ms")
 	command    = figure(tableColumns, "rare=command", "p50-ms", "A command that writes one key over a link of 40 ms, median, ms")
+	deletion   = figure(tableColumns, "rare=command", "delete-p50-ms", "The slowest command, which reads and deletes one key, over a link of 40 ms, median, ms")
 	start      = figure(tableColumns, "start=1000", "first-ms", "Time until 1,000 new readers are current, s").inThousands()
 
 	stopped = figure(gapColumns, "gap=stop", pauseUnit, "Write pause when the leader stops gracefully, ms")
@@ -120,6 +121,7 @@ const (
 	slowWrites = "fanout=1000-slow"
 	atLeader   = "fanout=1000-leader"
 	burst      = "fanout=1000-burst"
+	withPings  = "fanout=1000-ping"
 )
 
 // readerCPU divides the CPU time of the clients among their 1,000 readers.
@@ -170,9 +172,13 @@ var tables = []table{
 	{name: "puts", rows: []row{
 		figure(tableColumns, "puts=1", "p50-ms", "Write latency with one writer in one client, median, ms"),
 		afterPause,
+		figure(tableColumns, "rare=pause", "append-p50-ms", "Write latency after a pause of 45 s, with `Log.Append` instead of a Table, median, ms"),
 		command,
+		deletion,
 		putRate,
 		figure(tableColumns, "puts=256-in8", "values/s", "Writes per second with 256 writers in eight clients").asRate(),
+		figure(tableColumns, "puts=256-in8-watch", "values/s", "Writes per second with 256 writers in eight clients that all follow all keys").asRate(),
+		figure(tableColumns, "puts=256-in8-watch", "cpu-us/value", "All members' CPU per write with eight clients that all follow all keys, µs"),
 	}},
 	{name: "batches", rows: []row{
 		figure(writerColumns, "writers=16x64", "values/s", "Values per second with 16 writers and batches of 64").asRate(),
@@ -180,6 +186,7 @@ var tables = []table{
 	{name: "keys", rows: []row{
 		figure(tableColumns, "table=get16", "ops/s", "Linearizable gets per second with 16 clients").asRate(),
 		figure(tableColumns, "table=cas16", "ops/s", "Compare-and-sets per second with 16 clients on 16 keys").asRate(),
+		figure(tableColumns, "table=cas16-watch", "ops/s", "Compare-and-sets per second with 16 clients that all follow all keys").asRate(),
 		figure(tableColumns, "table=cas16-own", "ops/s", "Compare-and-sets per second with 16 clients that each follow only their key").asRate(),
 		figure(tableColumns, "table=cas1-beside100", "ops/s", "Compare-and-sets per second with one client beside 100 consumers").asRate(),
 	}},
@@ -187,6 +194,8 @@ var tables = []table{
 	{name: "cost", rows: slices.Concat(membersCPU.rows(), []row{
 		readerCPU("fanout=1000", "at ten writes a second"),
 		idleMembers(1000), idleClients(1000),
+		figure(fanoutColumns, withPings, "idle-members-millicores", "All members' CPU with 1,000 idle readers that hear from them each second, millicores"),
+		figure(fanoutColumns, withPings, "idle-clients-millicores", "All clients' CPU with 1,000 idle readers that hear from their member each second, millicores"),
 		leaderMemory(10), leaderMemory(1000), observerRAM(1000),
 	})},
 	{name: "large-fleet", rows: []row{
@@ -220,6 +229,7 @@ var tables = []table{
 		figure(tableColumns, "shared=rewrites", "rewritten-ms", "50 readers load 1 MB that was rewritten 19 times, ms"),
 		figure(tableColumns, "table=rest", "load-ms", "One reader loads 100,000 keys at rest, ms"),
 		figure(tableColumns, "table=load", "load-ms", "One reader loads 10,000 keys right after 500,000 writes, ms"),
+		figure(tableColumns, "table=load", "soon-load-ms", "One reader loads 10,000 keys 3 s after 500,000 writes, ms"),
 		figure(tableColumns, "table=load", "later-load-ms", "One reader loads 10,000 keys 5 s after 500,000 writes, ms"),
 	}},
 	{name: "pauses", rows: []row{

@@ -131,6 +131,32 @@ Version 0.9.0 was measured on 2 cores (Xeon).
 	}
 }
 
+func TestRowsWithEqualWorkStandBesideThoseWithDefaults(t *testing.T) {
+	blocks := parsed(t, onXeon+`
+BenchmarkLog/rare=command/system=ours 1 400 p50-ms 420 delete-p50-ms
+BenchmarkLog/rare=command/system=etcd 1 190 p50-ms 191 delete-p50-ms
+BenchmarkLog/rare=pause/system=ours 1 5 p50-ms 3 append-p50-ms
+BenchmarkLog/puts=256-in8/system=etcd 1 7000 values/s
+BenchmarkLog/puts=256-in8-watch/system=etcd 1 6000 values/s
+BenchmarkLog/table=cas16/system=etcd 1 2500 ops/s
+BenchmarkLog/table=cas16-watch/system=etcd 1 1100 ops/s
+BenchmarkLog/fanout=1000/system=nats 1 19 idle-clients-millicores
+BenchmarkLog/fanout=1000-ping/system=nats 1 130 idle-clients-millicores`).blocks()
+
+	for name, rows := range map[string][]string{
+		"highlights": {"| 400 (the slowest command: 420) | – | 190 |", "45 s, median, ms | Tables | 5.0 |"},
+		"puts":       {"instead of a Table, median, ms | 3.0 |", "| 420 | 191 |", "eight clients | – | 7,000 |", "all keys | – | 6,000 |"},
+		"keys":       {"on 16 keys | 2,500 |", "all keys | 1,100 |"},
+		"cost":       {"idle readers, millicores | 19 |", "each second, millicores | 130 |"},
+	} {
+		for _, want := range rows {
+			if !strings.Contains(blocks[name], want) {
+				t.Errorf("the block %s lacks %q:\n%s", name, want, blocks[name])
+			}
+		}
+	}
+}
+
 func TestResultsOfASecondMachineOrVersionAreRefused(t *testing.T) {
 	const (
 		setup  = onXeon + "boot: af9d8e56\n"

@@ -14,12 +14,22 @@ func (r *results) highlights() string {
 	var lines [][]string
 	for _, h := range highlights {
 		if text := r.medianWith(h.row, h.ours, ""); text != notMeasured {
-			line := []string{r.label(h.row), h.ours.client, text, r.kafkaCell(h), r.peerCell(h, etcd), r.peerCell(h, nats)}
+			line := []string{r.label(h.row), h.ours.client, text + r.slowestCommand(h), r.kafkaCell(h), r.peerCell(h, etcd), r.peerCell(h, nats)}
 			lines = append(lines, line)
 		}
 	}
 	head := []string{"Measurement", "Client", "quorum", kafka.title, etcd.title, nats.title}
 	return markdown(head, lines, 2) + "\n" + r.setup.caption()
+}
+
+// slowestCommand returns what follows our figure in the row of put, because no other command
+// that writes is faster.
+func (r *results) slowestCommand(h highlight) string {
+	value, measured := r.median(deletion, h.ours.system)
+	if h.row.label != command.label || !measured {
+		return ""
+	}
+	return fmt.Sprintf(" (the slowest command: %s)", number(value))
 }
 
 func (r *results) peerCell(h highlight, peer column) string {
