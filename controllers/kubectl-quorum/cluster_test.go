@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +14,8 @@ import (
 	"k8s.io/client-go/tools/portforward"
 	"k8s.io/streaming/pkg/httpstream"
 	"k8s.io/streaming/pkg/httpstream/spdy"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
 // onlySPDY responds to a request for a WebSocket with this code. Over SPDY, it forwards to a port that sends "hello".
@@ -57,5 +60,28 @@ func TestForwardingFallsBackToSPDY(t *testing.T) {
 				t.Errorf("read %q (%v), want hello; the plugin reports: %v", got, err, c.forwardingDenied())
 			}
 		})
+	}
+}
+
+func TestCommandsBeginAtTheLeaderIfItsPodRuns(t *testing.T) {
+	var members []corev1.Pod
+	for _, id := range []string{"0", "1", "2"} {
+		pod := corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodRunning}}
+		pod.Labels = map[string]string{v1alpha1.LabelNodeID: id}
+		members = append(members, pod)
+	}
+	members[1].Status.Phase = corev1.PodPending
+
+	for leader, want := range map[*v1alpha1.LeaderStatus]string{nil: "q-0 q-2", {NodeID: 1}: "q-0 q-2", {NodeID: 2}: "q-2 q-0"} {
+		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q"}}
+		mq.Status.Leader = leader
+		var pods []string
+		for _, address := range runningAddresses(mq, members, 9092) {
+			pod, _, _ := strings.Cut(address, ".")
+			pods = append(pods, pod)
+		}
+		if got := strings.Join(pods, " "); got != want {
+			t.Errorf("with the leader %+v, the order is %s, want %s", leader, got, want)
+		}
 	}
 }
