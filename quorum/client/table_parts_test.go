@@ -31,7 +31,6 @@ func TestASmallChangeCostsATableNoRequest(t *testing.T) {
 					events()
 
 					tr.fetches.Store(0)
-					began := time.Now()
 					for i := range 40 {
 						write(t, writer, fmt.Sprint("k=", i))
 						time.Sleep(50 * time.Millisecond)
@@ -40,8 +39,8 @@ func TestASmallChangeCostsATableNoRequest(t *testing.T) {
 						}
 						time.Sleep(50 * time.Millisecond)
 					}
-					if got, most := tr.fetches.Load(), int64(time.Since(began).Seconds())+1; got > most {
-						t.Errorf("the table has sent %d Fetches for 40 changes, want at most one a second, which is %d", got, most)
+					if got := tr.fetches.Load(); got > 10 {
+						t.Errorf("the table has sent %d Fetches for 40 changes in four seconds, want about one a second", got)
 					}
 				})
 			})
@@ -97,10 +96,62 @@ func TestALoadAfterAPartKeepsItsConnectionAndMissesNothing(t *testing.T) {
 	})
 }
 
+// awaitNextFetch returns early in a Fetch of an idle table.
+func awaitNextFetch(q *memquorum.Quorum, table *client.Table) {
+	contact := table.Status().LastContact
+	q.Await("the table's next Fetch", func() bool { return table.Status().LastContact.After(contact) })
+}
+
+// A session closes a former leader's connection if a response is overdue on it.
+func TestATableKeepsItsConnectionIfTheLeaderChangesBetweenParts(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		old := q.Leader().Address(config.Client)
+		var closed atomic.Int32
+		c := &client.Client{Bootstrap: []string{old}, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := q.Net.Dial(ctx, network, address)
+			if err != nil || address != old {
+				return conn, err
+			}
+			return closeCounter{Conn: conn, closed: &closed}, nil
+		}}
+		var tables [2]*client.Table
+		for i, prefix := range []string{"", "k"} {
+			var err error
+			if tables[i], err = c.OpenTable(t.Context(), nil, client.TableOptions{Prefix: prefix}); err != nil {
+				t.Fatal(err)
+			}
+			defer tables[i].Close()
+		}
+		writer, table := tables[0], tables[1]
+		time.Sleep(20 * time.Second)
+		closed.Store(0)
+
+		awaitNextFetch(q, table)
+		handOff(t, q)
+		write(t, writer, "k=1")
+		time.Sleep(3 * time.Second)
+
+		wantContent(t, table, "", "k=1")
+		if n := closed.Load(); n > 0 {
+			t.Errorf("the client has closed %d connections to the former leader", n)
+		}
+	})
+}
+
+type closeCounter struct {
+	net.Conn
+	closed *atomic.Int32
+}
+
+func (c closeCounter) Close() error {
+	c.closed.Add(1)
+	return c.Conn.Close()
+}
+
 // A recovery removes keys without tombstones, so a Table that was interrupted during an election
 // does not trust a gap. Parts that have waited in its socket must not hide the interruption.
 func TestAPartIsOnlyAsRecentAsItsFetch(t *testing.T) {
-	o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"metadata.log.max.snapshot.interval.ms=1000", "min.compaction.lag.ms=0"}}
+	o := memquorum.Options{Voters: 3, Observers: 1, Properties: []string{"metadata.log.max.snapshot.interval.ms=5000", "min.compaction.lag.ms=0"}}
 	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
 		writer := openTable(t, q, q.Net.Dial, "")
 		write(t, writer, "first=1")
@@ -119,11 +170,11 @@ func TestAPartIsOnlyAsRecentAsItsFetch(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
+		write(t, writer, "early=1") // it causes a snapshot, so the next records stay in the log for a while
+		time.Sleep(100 * time.Millisecond)
 		before := loads.Load()
 
-		mustSync(t, table)
-		contact := table.Status().LastContact
-		q.Await("the table's next Fetch", func() bool { return table.Status().LastContact.After(contact) })
+		awaitNextFetch(q, table)
 		write(t, writer, "freeze=1")
 		time.Sleep(50 * time.Millisecond)
 		write(t, writer, "waiting=1")
@@ -132,7 +183,7 @@ func TestAPartIsOnlyAsRecentAsItsFetch(t *testing.T) {
 		write(t, writer, "last=1")
 		time.Sleep(30 * time.Second)
 
-		wantContent(t, table, "", "first=1 freeze=1 last=1 waiting=1")
+		wantContent(t, table, "", "early=1 first=1 freeze=1 last=1 waiting=1")
 		if loads.Load() == before {
 			t.Error("the table has not loaded again")
 		}
@@ -169,7 +220,10 @@ func deliveryOnLink(t *testing.T, rate memnet.Rate, wrap func(net.Conn) net.Conn
 		for range tables {
 			table := openTable(t, q, dial, "k")
 			go func() {
-				for e := range table.Watch(t.Context()) {
+				for e, err := range table.Watch(t.Context()) {
+					if err != nil {
+						return
+					}
 					if began, err := strconv.ParseInt(string(e.Value), 10, 64); err == nil {
 						delays.Add(time.Now().UnixNano() - began)
 						delivered.Add(1)

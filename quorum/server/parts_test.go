@@ -66,8 +66,12 @@ func keysOfResponse(t testing.TB, frame []byte) string {
 	for b, err := range record.All(response.Topics[0].Partitions[0].RecordBatches) {
 		if err != nil {
 			t.Error(err)
-		} else if !b.IsControl() {
-			for r := range b.Records() {
+			break
+		}
+		for r, err := range b.Records() {
+			if err != nil {
+				t.Error(err)
+			} else if !b.IsControl() {
 				keys = append(keys, string(r.Key))
 			}
 		}

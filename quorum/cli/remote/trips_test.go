@@ -3,7 +3,7 @@ package remote
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
+	"encoding/hex"
 	"io"
 	"net"
 	"slices"
@@ -46,7 +46,7 @@ func startDistant(t *testing.T) *distantHost {
 
 	random := make([]byte, 512<<10)
 	rand.Read(random)
-	printed(t, q, fmt.Sprintf("%x", random), "put", "other/large", "--value-file=-", h.login)
+	printed(t, q, hex.EncodeToString(random), "put", "other/large", "--value-file=-", h.login)
 	time.Sleep(8 * time.Second) // until the observers get readers
 	return h
 }
