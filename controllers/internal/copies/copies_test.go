@@ -85,6 +85,37 @@ func TestOnlyTheQuorumsOwnSecretIsCopied(t *testing.T) {
 	}
 }
 
+func TestACopyKeepsItsOtherKeys(t *testing.T) {
+	c := fake.NewClientBuilder().Build()
+	mq := sharedQuorum(t, c, "q", namespacesPerUser)
+	request := get(t, c, "namespace-0")
+	request.Data = map[string][]byte{"group": []byte("edge-1"), access.PasswordKey: []byte("old")}
+	if err := c.Update(t.Context(), request); err != nil {
+		t.Fatal(err)
+	}
+
+	copierFor(c).Update(t.Context(), mq)
+	filled := get(t, c, "namespace-0")
+	if got := string(filled.Data["group"]) + " " + string(filled.Data[access.PasswordKey]); got != "edge-1 team-0" {
+		t.Errorf("the group and the password are %q, want edge-1 and team-0", got)
+	}
+
+	copierFor(c).Update(t.Context(), mq)
+	if get(t, c, "namespace-0").ResourceVersion != filled.ResourceVersion {
+		t.Error("the next check has written the copy again")
+	}
+}
+
+// get returns the Secret of the user team-0 in a namespace.
+func get(t *testing.T, c client.Client, namespace string) *corev1.Secret {
+	t.Helper()
+	secret := &corev1.Secret{}
+	if err := c.Get(t.Context(), client.ObjectKey{Namespace: namespace, Name: "q-user-team-0"}, secret); err != nil {
+		t.Fatal(err)
+	}
+	return secret
+}
+
 func TestAFailedRequestWarnsNoTeam(t *testing.T) {
 	c := fake.NewClientBuilder().Build()
 	mq := sharedQuorum(t, c, "q", namespacesPerUser)
