@@ -33,7 +33,7 @@ func TestCompareTellsGainedFromLostRights(t *testing.T) {
 	} {
 		grants := func(fields string) Grants { return Wanted(v1alpha1.ModeTLS, usersOf("{name: u, "+fields+"}")) }
 		var got ChangeKind
-		if users := Compare(grants(c.from), grants(c.to), nil).Users; len(users) > 0 {
+		if users := Compare(grants(c.from), grants(c.to), CredentialChanges{}).Users; len(users) > 0 {
 			got = users[0].Change
 		}
 		if got != c.want {
@@ -50,7 +50,7 @@ func TestDeletingTheListShowsThatTheDefaultsReturn(t *testing.T) {
 	f.Spec = v1alpha1.SecuritySpec{Mode: new(v1alpha1.ModeMixed)}
 
 	p := must(Next(f, must(ReadRecord(f))))
-	changes := Compare(Granted(f, &stored), Wanted(v1alpha1.ModeMixed, p.Users), p.Revoked)
+	changes := Compare(Granted(f, &stored), Wanted(v1alpha1.ModeMixed, p.Users), p.Credentials)
 	got := []string{fmt.Sprint(*changes.Mode)}
 	for _, u := range changes.Users {
 		got = append(got, fmt.Sprint(u.Name, " ", u.Change))

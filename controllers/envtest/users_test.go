@@ -64,6 +64,7 @@ var _ = Describe("A quorum's users", Label("security"), func() {
 		Expect(expectFilled()["password"]).NotTo(Equal(first["password"]))
 		Expect(secretOf(ctx, mq, "user-edge").UID).To(Equal(uid))
 		Expect(ping(ctx, mq, loginWith(first)...)).To(Succeed())
+		eventuallyEvents(ctx, mq, "PasswordRotated").Should(ConsistOf(MatchRegexp(`user edge .* works until \d{4}-`)))
 
 		By("revoking the user")
 		list(func(u *v1alpha1.UserSpec) { u.Role = v1alpha1.UserNone })

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
@@ -22,11 +23,18 @@ func accessLines(c access.Changes) []string {
 	}
 
 	for _, u := range c.Users {
+		when := ""
+		if !u.At.IsZero() {
+			when = " at " + u.At.Format(time.RFC3339)
+		}
+
 		switch u.Change {
 		case access.Added:
 			lines = append(lines, fmt.Sprintf("user %s is added: %s", u.Name, u.To))
 		case access.Revoked:
 			lines = append(lines, fmt.Sprintf("user %s is revoked", u.Name))
+		case access.Rotated:
+			lines = append(lines, fmt.Sprintf("user %s gets a new password%s; %s", u.Name, when, u.Rotation.Effect()))
 		case access.Widened:
 			lines = append(lines, fmt.Sprintf("user %s gains rights: %s -> %s", u.Name, u.From, u.To))
 		case access.Narrowed:
