@@ -83,7 +83,7 @@ func (u *user) updatePassword(f Facts, spec v1alpha1.UserSpec, chosen string) (*
 		u.Version = ""
 	}
 	if chosen != "" {
-		u.LastChosen = passwordDigest(spec.Name, chosen)
+		u.noteChoice(spec.Name, chosen, f.Now)
 	}
 	if next == "" || next == u.Password {
 		return nil, nil
@@ -100,6 +100,21 @@ func (u *user) updatePassword(f Facts, spec v1alpha1.UserSpec, chosen string) (*
 
 func (u *user) hasChosenPassword(name string) bool {
 	return u.LastChosen == passwordDigest(name, u.Password)
+}
+
+// noteChoice remembers a chosen password before it becomes the current one.
+func (u *user) noteChoice(name, password string, now time.Time) {
+	digest := passwordDigest(name, password)
+	if digest == u.LastChosen {
+		return
+	}
+
+	u.ChosenAt = time.Time{}
+	if isNew := u.Password != "" && u.Password != password && digest != u.PreviousChosen; isNew {
+		u.ChosenAt = now.UTC()
+	}
+	u.PreviousChosen = u.LastChosen
+	u.LastChosen = digest
 }
 
 func (u *user) endPreviousPassword() {

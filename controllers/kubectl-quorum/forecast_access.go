@@ -32,7 +32,7 @@ func accessLines(c access.Changes) []string {
 		case access.Added:
 			lines = append(lines, fmt.Sprintf("user %s is added: %s", u.Name, u.To))
 		case access.Revoked:
-			lines = append(lines, fmt.Sprintf("user %s is revoked", u.Name))
+			lines = append(lines, fmt.Sprintf("user %s is revoked%s%s", u.Name, when, u.Revocation.Details()))
 		case access.Rotated:
 			lines = append(lines, fmt.Sprintf("user %s gets a new password%s; %s", u.Name, when, u.Rotation.Effect()))
 		case access.Widened:

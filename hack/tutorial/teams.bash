@@ -52,12 +52,7 @@ commit_rotation() {
 }
 
 commit_revocation() {
-	sed -i.before "/{name: $1,/d" $MANIFEST
-	sync_all
-}
-
-revert_revocation() {
-	mv $MANIFEST.before $MANIFEST
+	sed -i "/{name: $1,/ s/}\$/, distrustBefore: '$(date -u +%FT%TZ)'}/" $MANIFEST
 	sync_all
 }
 

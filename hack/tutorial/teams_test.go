@@ -19,8 +19,7 @@ func teams(m manual) []procedure {
 
 		do("save_copies", "commit_rotation", "want_new_copies $COPIES", "want_saved_logins"), delivered,
 
-		do("save_copies", "commit_revocation checkout", "want_no_login checkout", "commit_next_change", "want_routes", "refute has_flags"),
-		do("revert_revocation", "want_new_copies checkout", "want_no_login checkout"), delivered,
+		do("save_copies", "commit_revocation checkout", "want_new_copies checkout", "want_no_login checkout"), delivered,
 
 		do("commit_update", "want_updated"), delivered,
 
