@@ -42,6 +42,21 @@ func TestCompareTellsGainedFromLostRights(t *testing.T) {
 	}
 }
 
+func TestRemovingANamespaceShowsTheRevocationAndItsCause(t *testing.T) {
+	w := secured(t)
+	w.list(`{name: ci, role: Read, namespaces: [team-a]}`, isSecured)
+	w.copyTo("ci", "team-a")
+	f, stored := w.Facts, w.Spec
+	f.Members = []Member{{NodeID: 0}}
+	f.Spec.Users = usersOf(`{name: ci, role: Read}`)
+
+	p := must(Next(f, must(ReadRecord(f))))
+	got := Compare(Granted(f, &stored), Wanted(v1alpha1.ModeTLS, p.Users), p.Credentials).Users
+	if len(got) != 2 || got[0].Change != Revoked || !strings.Contains(got[0].Revocation.Details(), "namespace team-a") {
+		t.Errorf("got %+v, want a revocation that names the namespace, and a new user", got)
+	}
+}
+
 func TestDeletingTheListShowsThatTheDefaultsReturn(t *testing.T) {
 	w := secured(t)
 	w.list(`{name: app, role: Read}, {name: billing, role: Read}`, isSecured)

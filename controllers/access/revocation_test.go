@@ -128,3 +128,48 @@ func TestARevokedUsersPreviousChosenPasswordIsRefused(t *testing.T) {
 	w.list(chosenApp, v1alpha1.ReasonInvalidSecret)
 	w.expectLogin("app", "chosen", false)
 }
+
+func TestOnlyANamespaceThatHasHadACopyRevokesByLeaving(t *testing.T) {
+	w := secured(t)
+	w.list(`{name: app, role: Read, namespaces: [a, b, misspelled]}`, isSecured)
+	copied := w.copyTo("app", "a")
+	w.list(`{name: app, role: Read, namespaces: [a, b]}`, isSecured)
+	w.expectLogin("app", copied, true)
+
+	w.list(`{name: app, role: Read, namespaces: [b]}`, isSecured)
+	w.expectLogin("app", copied, false)
+	w.expectLogin("app", w.password("app"), true)
+	w.expectRevocations("ops", "app")
+}
+
+func TestANamespaceThatLeavesLosesThePreviousPasswordToo(t *testing.T) {
+	const listed = `{name: app, role: Read, namespaces: [a]}`
+	for name, wait := range map[string]func(*world){
+		"during the rotation": func(*world) {},
+		"after the rotation":  func(w *world) { w.run(spreads) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := secured(t)
+			w.list(listed, isSecured)
+			w.Spec.Users = usersOf(withTime(listed, "rotateBefore", w.Now))
+			w.reconcile()
+			copied := w.copyTo("app", "a")
+			wait(w)
+
+			w.list(`{name: app, role: Read}`, isSecured)
+			w.expectLogin("app", copied, false)
+		})
+	}
+}
+
+func TestAnUpgradeRevokesNoUserWithCopies(t *testing.T) {
+	const listed = `{name: app, role: Read, namespaces: [a]}`
+	w := secured(t)
+	w.list(listed, isSecured)
+	w.keepFieldsOfPreviousRelease()
+
+	w.list(listed, isSecured)
+	w.copyTo("app", "a")
+	w.list(listed, isSecured)
+	w.expectRevocations("ops")
+}

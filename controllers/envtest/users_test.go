@@ -66,6 +66,23 @@ var _ = Describe("A quorum's users", Label("security"), func() {
 		Expect(ping(ctx, mq, loginWith(first)...)).To(Succeed())
 		eventuallyEvents(ctx, mq, "PasswordRotated").Should(ConsistOf(MatchRegexp(`user edge .* works until \d{4}-`)))
 
+		By("removing a namespace without a copy")
+		second := expectFilled()
+		list(func(u *v1alpha1.UserSpec) { u.Namespaces = &[]string{asks.Namespace, frozen.Namespace} })
+		Expect(expectFilled()).To(Equal(second))
+
+		By("removing the namespace with the copy")
+		list(func(u *v1alpha1.UserSpec) { u.Namespaces = &[]string{frozen.Namespace} })
+		Expect(ping(ctx, mq, loginWith(second)...)).NotTo(Succeed())
+		Expect(ping(ctx, mq, loginWith(first)...)).NotTo(Succeed())
+		eventuallyEvents(ctx, mq, "UserRevoked").Should(ContainElement(ContainSubstring("namespace " + asks.Namespace)))
+		Expect(secretOf(ctx, mq, "user-edge").Annotations).NotTo(HaveKey(v1alpha1.AnnotationCopiedTo))
+		Expect(dataOf(ctx, asks)).To(Equal(second))
+
+		By("listing it again")
+		list(func(*v1alpha1.UserSpec) {})
+		expectFilled()
+
 		By("revoking the user")
 		list(func(u *v1alpha1.UserSpec) { u.Role = v1alpha1.UserNone })
 		Expect(ping(ctx, mq, loginWith(dataOf(ctx, asks))...)).NotTo(Succeed())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -103,6 +104,49 @@ func TestACopyKeepsItsOtherKeys(t *testing.T) {
 	copierFor(c).Update(t.Context(), mq)
 	if get(t, c, "namespace-0").ResourceVersion != filled.ResourceVersion {
 		t.Error("the next check has written the copy again")
+	}
+}
+
+func TestTheSourceListsOnlyTheNamespacesThatHaveACopy(t *testing.T) {
+	c := fake.NewClientBuilder().Build()
+	mq := sharedQuorum(t, c, "q", namespacesPerUser)
+	mq.Spec.Security.Users[0].Namespaces = &[]string{"namespace-0", "misspelled", "namespace-1"}
+	expectListed := func(want ...string) {
+		t.Helper()
+		copierFor(c).Update(t.Context(), mq)
+		if got := slices.Sorted(slices.Values(resources.CopiedTo(get(t, c, mq.Namespace)))); !slices.Equal(got, want) {
+			t.Errorf("the source lists %v, want %v", got, want)
+		}
+	}
+	expectListed("namespace-0", "namespace-1")
+
+	// 0.17.0 has filled its copies without that annotation.
+	stored := get(t, c, mq.Namespace)
+	stored.Annotations = nil
+	if err := c.Update(t.Context(), stored); err != nil {
+		t.Fatal(err)
+	}
+	mq.Spec.Paused = new(true)
+	expectListed()
+	mq.Spec.Paused = nil
+	expectListed("namespace-0", "namespace-1")
+}
+
+func TestANamespaceGetsNoPasswordUnlessTheSourceListsIt(t *testing.T) {
+	c := fake.NewClientBuilder().Build()
+	mq := sharedQuorum(t, c, "q", namespacesPerUser)
+	failing := interceptor.NewClient(c, interceptor.Funcs{
+		Update: func(ctx context.Context, c client.WithWatch, obj client.Object, _ ...client.UpdateOption) error {
+			if obj.GetNamespace() == mq.Namespace {
+				return context.DeadlineExceeded
+			}
+			return c.Update(ctx, obj)
+		},
+	})
+
+	copierFor(failing).Update(t.Context(), mq)
+	if got := get(t, c, "namespace-0").Data; len(got) > 0 {
+		t.Errorf("the copy has %d keys, want none", len(got))
 	}
 }
 
