@@ -10,8 +10,8 @@ import (
 const (
 	// serverKeyBytesMax limits each key of serverCertificateSecretName.
 	serverKeyBytesMax = 64 << 10
-	// recordBytesMax limits the record without its server certificate. 64 users with the longest passwords need about 90 KiB.
-	recordBytesMax = 128 << 10
+	// recordBytesMax limits the record without its server certificate. 64 users with the longest passwords need about 145 KiB.
+	recordBytesMax = 192 << 10
 	// recordedSecretsMax limits the Secrets that the record lists, each of which the operator reads. A quorum has about 200 at most.
 	recordedSecretsMax = 512
 	// passwordBytesMax limits what is kept of a passwordSecretName. It exceeds the longest valid password.
