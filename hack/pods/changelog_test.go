@@ -16,17 +16,21 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/hack/internal/scenario"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // followChangelog takes the upgrade and downgrade steps of the changelog's newest section, for the two
-// manifests that need them: one with a list of users, and one without TLS. Neither quorum may stall.
+// manifests that need them: one that delivers a Secret to another namespace, and one without a mode.
+// After the first step, neither quorum may stall.
 func (s *suite) followChangelog(release string) {
 	const (
-		reader   = "{name: reader, role: Read}"
-		defaults = "{name: app, role: Append}, {name: ops, role: Admin}"
-		audit    = "{name: audit, role: Admin}"
+		defaults   = "{name: app, role: Append}, {name: ops, role: Admin}"
+		reader     = "{name: reader, role: Read, groupPrefix: reader-}"
+		wideReader = "{name: reader, role: Read}"
+		copiedEdge = "{name: edge, role: Read, readPrefixes: [routes/], namespaces: [kraft-plain]}"
+		edge       = "{name: edge, role: Read, readPrefixes: [routes/]}"
 	)
 	dir := filepath.Join("dist", "releases", release)
 	s.Sample = filepath.Join(dir, "config", "samples")
@@ -38,40 +42,45 @@ func (s *suite) followChangelog(release string) {
 	}
 
 	s.step("install the operator of "+release, func(ctx context.Context) (string, error) { return s.InstallFrom(ctx, dir) })
-	s.step("a quorum lists only a reader", func(ctx context.Context) (string, error) {
-		return s.FormWith(ctx, `{"spec":{"rollout":{"minReadySeconds":1},"security":{"users":[{"name":"reader","role":"Read"}]}}}`)
+	s.step("a quorum forms", func(ctx context.Context) (string, error) {
+		return s.FormWith(ctx, `{"spec":{"rollout":{"minReadySeconds":1}}}`)
 	})
-	s.step("another runs without TLS, and names no mode", plain.formWithoutMode)
-	kept := s.userSecrets("app", "ops", "reader")
+	s.step("another runs without TLS, and stalls without a mode", plain.formWithoutMode)
+	s.step("the first lists its users", s.withoutRestart(s.setUsers(defaults, reader, copiedEdge)))
+	s.step("the other namespace gets a copy", s.requestCopy("edge", plain.Namespace))
+	kept := s.userSecrets("app", "ops", "reader", "edge")
 
-	step("upgrade step 1: list app and ops", s.withoutRestart(s.setUsers(reader, defaults)))
-	step("upgrade step 2: write the mode", plain.withoutRestart(func(ctx context.Context) error {
+	s.step("upgrade step 1: write the mode", plain.withoutRestart(func(ctx context.Context) error {
 		return plain.Patch(ctx, "spec: {security: {mode: Plain}}")
 	}))
 	step("upgrade the operator to "+version.Number, s.switchOperatorBeside(plain, s.Operator, version.Number))
-	if !reflect.DeepEqual(s.userSecrets("app", "ops", "reader"), kept) {
+	step("it notes the copy", func(ctx context.Context) (string, error) {
+		return plain.Namespace, s.Kubectl(ctx, "wait", "secret", kept["edge"].Name, "-n", s.Namespace, "--timeout=1m",
+			`--for=jsonpath={.metadata.annotations.kraft-operator\.io/copied-to}=`+plain.Namespace)
+	})
+	if !reflect.DeepEqual(s.userSecrets("app", "ops", "reader", "edge"), kept) {
 		s.t.Fatal("the upgrade has changed a user's Secret")
 	}
-	step("upgrade the quorum", s.RollImage)
 
-	step("add a confined user and an administrator, and rotate a password", s.withoutRestart(s.setUsers(
-		fmt.Sprintf("{name: reader, role: Read, rotateBefore: '%s'}", rotateNow()), defaults, audit,
-		"{name: edge, role: Read, readPrefixes: [routes/], namespaces: [kraft-plain]}")))
-	added := s.userSecrets("reader", "edge")
-	if reflect.DeepEqual(added["reader"].Data["password"], kept["reader"].Data["password"]) {
-		s.t.Fatal("rotateBefore has not changed the password")
+	// The members of the previous release enforce these too.
+	distrusted := fmt.Sprintf("{name: reader, role: Read, unlimited: [groupPrefix], distrustBefore: '%s'}", time.Now().UTC().Format(time.RFC3339))
+	step("remove the namespace, and distrust a password", s.withoutRestart(s.setUsers(defaults, distrusted, edge)))
+	renewed := s.userSecrets("reader", "edge")
+	checkPasswords := func() {
+		s.t.Helper()
+		step("the new passwords work", s.checkLogins(nil, renewed["reader"], renewed["edge"]))
+		step("the revoked ones do not", s.checkLogins(kerr.SaslAuthenticationFailed, kept["reader"], kept["edge"]))
 	}
-	step("the users log in", s.checkLogins(nil, added["edge"], added["reader"], kept["reader"]))
+	checkPasswords()
+	step("upgrade the quorum", s.RollImage)
+	checkPasswords()
 
-	step("downgrade steps 1 and 2: remove the new fields", s.withoutRestart(s.setUsers(reader, defaults, audit, "{name: edge, role: None}")))
-	step("downgrade steps 3 and 4: rotate the CA, and wait", s.withoutRestart(func(ctx context.Context) error {
-		return s.changeSecurity(ctx, fmt.Sprintf("authority: {rotateBefore: '%s'}", rotateNow()))
-	}))
+	step("downgrade step 1: remove the new fields", s.withoutRestart(s.setUsers(defaults, wideReader, edge)))
 	step("downgrade the quorum", func(ctx context.Context) (string, error) { return s.RollTo(ctx, "localhost/kraft-operator:"+release) })
 	step("downgrade the operator", s.switchOperatorBeside(plain, dir, release))
-	step("that operator manages the users", s.withoutRestart(s.setUsers(reader, defaults, "{name: edge, role: None}")))
-	step("the reader logs in", s.checkLogins(nil, added["reader"]))
-	step("the confined user does not", s.checkLogins(kerr.SaslAuthenticationFailed, added["edge"]))
+	checkPasswords()
+	step("that operator manages the users", s.withoutRestart(s.setUsers(defaults, wideReader)))
+	step("the removed user does not log in", s.checkLogins(kerr.SaslAuthenticationFailed, renewed["edge"]))
 
 	s.step("read the plaintext quorum back", plain.ReadBack)
 	if !plain.Verdict.Good() {
@@ -80,7 +89,17 @@ func (s *suite) followChangelog(release string) {
 	s.step("read everything back", s.ReadBack)
 }
 
-func rotateNow() string { return time.Now().UTC().Format(time.RFC3339) }
+// requestCopy returns a step that asks for a user's Secret in another namespace, and waits for it.
+func (s *suite) requestCopy(user, namespace string) func(context.Context) (string, error) {
+	const request = `{apiVersion: v1, kind: Secret, metadata: {name: %s, namespace: %s, annotations: {kraft-operator.io/from: %s/%s}}}`
+	return func(ctx context.Context) (string, error) {
+		name := s.Name + "-user-" + user
+		if err := s.apply(ctx, "---\n"+fmt.Sprintf(request, name, namespace, s.Namespace, s.Name)); err != nil {
+			return "", err
+		}
+		return name, s.Kubectl(ctx, "wait", "secret", name, "-n", namespace, "--timeout=2m", "--for=jsonpath={.data.password}")
+	}
+}
 
 // formWithoutMode creates a quorum that runs without TLS, and names no mode. The API server refuses
 // the removal of that field, so the quorum is orphaned and applied again.
@@ -100,8 +119,8 @@ func (s *suite) formWithoutMode(ctx context.Context) (string, error) {
 	if err := s.ApplySample(ctx, fmt.Sprintf(spec, "null")); err != nil {
 		return "", err
 	}
-	_, err = s.Settled(ctx, 2*time.Minute)
-	return result, err
+	return result, s.Kubectl(ctx, "wait", "mq", s.Name, "-n", s.Namespace, "--timeout=2m",
+		`--for=jsonpath={.status.conditions[?(@.type=="Stalled")].reason}=`+v1alpha1.ReasonModeMissing)
 }
 
 // withoutRestart returns a step that makes a change, and waits until the quorum is ready with the same Pods.
