@@ -18,7 +18,9 @@ import (
 // Package access has the random histories of a list of users.
 var _ = Describe("A quorum's users", Label("security"), func() {
 	It("are those of the list, and their Secrets reach only listed namespaces that ask", func(ctx SpecContext) {
-		op, mq := newQuorum().voters(1).defaults().start(ctx)
+		b := newQuorum().voters(1).defaults()
+		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalClusterIP, Host: new("localhost")}
+		op, mq := b.start(ctx)
 		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
 		app := loginOf(mq)
 
@@ -48,6 +50,7 @@ var _ = Describe("A quorum's users", Label("security"), func() {
 		Expect(ping(ctx, mq, app...)).NotTo(Succeed())
 		eventuallyEvents(ctx, mq, "UserRevoked").Should(ConsistOf(ContainSubstring("user app"), ContainSubstring("user ops")))
 		first := expectFilled()
+		Expect(string(first["external.bootstrap.servers"])).To(And(HavePrefix("localhost:"), Equal(refreshed(ctx, mq).Status.External.Bootstrap)))
 		Eventually(eventsAbout).WithContext(ctx).WithArguments(asks).Should(ContainElement(HavePrefix("SecretCopied")))
 		Eventually(eventsAbout).WithContext(ctx).WithArguments(frozen).Should(ContainElement(MatchRegexp("^SecretNotCopied.*immutable")))
 		eventuallyEvents(ctx, mq, "SecretNotRequested").Should(ConsistOf(ContainSubstring(asksAnother.Namespace)))
