@@ -18,9 +18,12 @@ func errOmitted(key string) error {
 		"delete keys, or raise the limit", key)
 }
 
-// withAdvice replaces an error whose advice is meant for a Go program.
+// withAdvice gives an error of the Table the advice for a user of quorum serve.
 func withAdvice(err error) error {
-	if errors.Is(err, client.ErrTooManyKeys) {
+	switch {
+	case errors.Is(err, client.ErrUnknownOutcome):
+		return fmt.Errorf("%w; read the key before you repeat the write", err)
+	case errors.Is(err, client.ErrTooManyKeys): // its own advice names an option of the Go client
 		return errTooManyKeys
 	}
 	return err

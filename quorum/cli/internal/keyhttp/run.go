@@ -37,45 +37,48 @@ type Options struct {
 // Run serves the keys until ctx ends. Waiting reads then return, and all other requests complete. It
 // waits out an outage at its start, but fails if the quorum refuses the user or a prefix.
 func Run(ctx context.Context, o Options) error {
+	var stores []*store
 	var background sync.WaitGroup
-	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	defer func() {
+		cancel()
+		background.Wait()
+		for _, s := range stores {
+			s.table.Close()
+		}
+	}()
 
-	status := &health{started: time.Now()}
+	probes := &health{started: time.Now()}
 	if o.Health != nil {
-		background.Go(func() { healthport.Serve(ctx, o.Health, o.Log, status.endpoints()) })
+		background.Go(func() { healthport.Serve(ctx, o.Health, o.Log, probes.endpoints()) })
 	}
 
 	h := &handler{
 		prefixes: outermost(o.Prefixes), stores: map[string]*store{},
-		responses: &status.responses, warnings: sidecar.NewWarnings(o.Log),
+		responses: &probes.responses, warnings: sidecar.NewWarnings(o.Log),
 	}
-	var stores []*store
 	for _, prefix := range h.prefixes {
 		log := o.Log.With("prefix", prefix)
 		table, err := load(ctx, o, prefix, log)
 		if table == nil {
 			return err
 		}
-		defer table.Close()
-		defer cancel() // first, or the goroutines below would report the closed Table
 
 		s := &store{
 			prefix: prefix, table: table, timeout: o.Timeout, loadedAt: time.Now(),
 			waiters: newWaiters(), stopping: ctx.Done(),
 		}
+		stores = append(stores, s)
+		h.stores[prefix] = s
 		background.Go(func() { s.signalChanges(ctx) })
 		background.Go(func() { s.reportContact(ctx, log) })
-		h.stores[prefix] = s
-		stores = append(stores, s)
 	}
 
 	listener, err := o.Listen()
 	if err != nil {
 		return err
 	}
-	status.stores.Store(&stores)
+	probes.stores.Store(&stores)
 	o.Log.Info("Serving the keys", "listener", listener.Addr().String())
 	return serveUntilDone(ctx, listener, h, o)
 }

@@ -1,12 +1,14 @@
 package keyhttp
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +53,17 @@ func TestItListensOnlyOnceTheKeysAreLoaded(t *testing.T) {
 			t.Errorf("the health port responds to a read with %v", got)
 		}
 		expectLogged(t, p.stop(), map[string]int{"connection refused": 1, "Serving the keys": 1, "Cannot follow": 0})
+	})
+}
+
+func TestAPortInUseIsTheOnlyComplaint(t *testing.T) {
+	withSidecar(t, Options{}, func(t *testing.T, p *process) {
+		const healthPortOfP = 8600
+		log, err := launch(t, p.q, healthPortOfP, Options{}).wait()
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("Run has returned %v, want the error of Listen", err)
+		}
+		expectLogged(t, log, map[string]int{"WARN": 0})
 	})
 }
 
@@ -176,7 +189,7 @@ func TestOnlyAWriteThatMayBeCommittedGets504(t *testing.T) {
 	withSidecar(t, Options{}, func(t *testing.T, p *process) {
 		p.put("app/a=1")
 		p.q.Net.Stall(p.q.Members[0].IP, memnet.Loopback)
-		p.expect("PUT app/a", "2", 504, "")
+		p.expect("PUT app/a", "2", 504, "read the key")
 
 		p.q.Net.Heal(p.q.Members[0].IP, memnet.Loopback)
 		p.expect("GET app/a?raw", "", 200, "2")

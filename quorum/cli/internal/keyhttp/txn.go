@@ -43,7 +43,7 @@ func (s *store) txn(ctx context.Context, ops []request.Operation) (outcome, erro
 	if hasTree || len(ops) > 1 {
 		limit += maxConflictTime
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, &client.SilenceError{Limit: limit})
 	defer cancel()
 
 	if hasTree { // no condition can tell of a key that the Table does not have yet
