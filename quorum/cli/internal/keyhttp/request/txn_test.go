@@ -79,12 +79,12 @@ func FuzzParseOperations(f *testing.F) {
 			return
 		}
 
-		var whole []struct{ KV Operation }
+		var whole []struct{ KV *Operation }
 		if err := json.Unmarshal(body, &whole); err != nil || len(whole) != len(ops) || len(ops) > MaxOperations {
 			t.Fatalf("got %d operations, and decoding the body as a whole gives %d (%v)", len(ops), len(whole), err)
 		}
 		for i, op := range ops {
-			if !cmp.Equal(op, whole[i].KV) || !slices.Contains(servedVerbs, op.Verb) || (op.Key == "" && !op.OnTree()) {
+			if !cmp.Equal(&op, whole[i].KV) || !slices.Contains(servedVerbs, op.Verb) || (op.Key == "" && !op.OnTree()) {
 				t.Fatalf("operation %d is %+v, and decoding the body as a whole gives %+v", i, op, whole[i].KV)
 			}
 		}
