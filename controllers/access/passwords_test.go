@@ -56,7 +56,6 @@ func TestRevertsThatOutrunTheMembersCutOffNoClient(t *testing.T) {
 
 func TestARevertReturnsToNoPasswordThatIsTooOldOrHasEnded(t *testing.T) {
 	for name, revert := range map[string]func(*world){
-		"with rotateBefore": func(w *world) { w.list(withTime(generatedApp, "rotateBefore", w.Now), isSecured) },
 		"before rotateBefore": func(w *world) {
 			beforeTheRevert := w.Now
 			w.Now = w.Now.Add(time.Hour)
@@ -86,6 +85,13 @@ func TestARevertReturnsToNoPasswordThatIsTooOldOrHasEnded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRotateBeforeInPlaceOfAChosenPasswordEndsTheGeneratedOne(t *testing.T) {
+	w, generated := choosing(t)
+	w.list(withTime(generatedApp, "rotateBefore", w.Now), isSecured)
+	w.expectLogin("app", generated, false)
+	w.expectLogin("app", "chosen", true)
 }
 
 func TestEachRotationIsAnnouncedOnceWithItsEnd(t *testing.T) {
