@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -79,5 +81,48 @@ func TestThePageOfOneMemberShowsAll(t *testing.T) {
 			e := s.Recent[len(s.Recent)-1]
 			return e.Kind == status.LeaderElected && e.NodeID == int32(next.ID) && e.Epoch == s.Epoch && !e.At.IsZero()
 		})
+	})
+}
+
+func TestRestartedMembersReportOnlyElectionsThatTheyHaveSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		elections := func(m *testMember) (epochs []int32) {
+			for _, e := range c.status(m).Recent {
+				if e.Kind == status.LeaderElected {
+					epochs = append(epochs, e.Epoch)
+				}
+			}
+			return epochs
+		}
+		c.leader()
+		time.Sleep(time.Minute)
+		for _, m := range c.members {
+			c.killMember(m)
+		}
+		for _, m := range c.members {
+			c.start(m)
+		}
+
+		first := c.leader()
+		time.Sleep(time.Minute)
+		if got, want := elections(first), []int32{c.status(first).Epoch}; !slices.Equal(got, want) {
+			t.Errorf("the leader reports elections in the epochs %v, want %v", got, want)
+		}
+
+		c.killMember(first)
+		want := []int32{c.status(c.leader()).Epoch}
+		time.Sleep(time.Minute)
+		for _, m := range c.others(first) {
+			if got := elections(m); !slices.Equal(got, want) {
+				t.Errorf("node %d reports elections in the epochs %v, want %v", m.ID, got, want)
+			}
+		}
+
+		c.start(first)
+		time.Sleep(time.Minute)
+		if got := elections(first); len(got) > 0 {
+			t.Errorf("a member that has missed an election reports it for the epochs %v", got)
+		}
 	})
 }

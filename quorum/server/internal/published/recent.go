@@ -25,7 +25,7 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 		events = events[max(len(events)-maxRecent, 0):]
 	}
 	epoch := int32(v.Election.Epoch)
-	if v.Leader != raft.None && (before.Leader != v.Leader || before.Election.Epoch != v.Election.Epoch) {
+	if sawElection(before, v) {
 		add(status.Event{Kind: status.LeaderElected, Epoch: epoch, NodeID: int32(v.Leader), Message: fmt.Sprintf("node %d leads epoch %d", v.Leader, epoch)})
 	}
 	if h := v.Handoff; h.Phase != before.Handoff.Phase || h.WriteGap != before.Handoff.WriteGap {
@@ -61,6 +61,27 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 		}
 	}
 	return events
+}
+
+// ActiveEpoch returns View.ActiveEpoch for v.
+func ActiveEpoch(before, v *View) raft.Epoch {
+	switch {
+	case v.Role == raft.Leader:
+		return v.Election.Epoch
+	case before == nil:
+		return 0
+	case v.LeaderContact >= 0 && v.LeaderContact != before.LeaderContact:
+		return v.Election.Epoch
+	}
+	return before.ActiveEpoch
+}
+
+// sawElection reports whether v's leader was elected just now. A member that has just started also
+// learns of leaders that were elected long ago, and that may have stopped since.
+func sawElection(before, v *View) bool {
+	isNew := v.Leader != raft.None && (before.Leader != v.Leader || before.Election.Epoch != v.Election.Epoch)
+	knewPredecessor := before.ActiveEpoch > 0 && before.ActiveEpoch < v.Election.Epoch
+	return isNew && (v.Role == raft.Leader || knewPredecessor)
 }
 
 // handoffEvent describes how a handoff ended. ended is false while the handoff is in progress.

@@ -24,7 +24,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		return s
 	}
 	look := func(epoch raft.Epoch, leader raft.NodeID, set raft.VoterSet, h raft.HandoffStatus) *View {
-		v := &View{}
+		v := &View{ActiveEpoch: 4}
 		v.Election.Epoch, v.Leader, v.Voters, v.Handoff = epoch, leader, set, h
 		return v
 	}
@@ -48,6 +48,8 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 			"a leader", look(5, raft.None, three, raft.HandoffStatus{}), look(5, 2, three, raft.HandoffStatus{}),
 			[]status.Event{{At: at, Kind: status.LeaderElected, Epoch: 5, NodeID: 2, Message: "node 2 leads epoch 5"}},
 		},
+		{"the same leader again", look(4, raft.None, three, raft.HandoffStatus{}), look(4, 0, three, raft.HandoffStatus{}), nil},
+		{"the first leader that a new process hears of", &View{}, look(5, 2, three, raft.HandoffStatus{}), nil},
 		{"the first voter set of an empty log", look(4, 0, nil, raft.HandoffStatus{}), look(4, 0, three, raft.HandoffStatus{}), nil},
 		{
 			"a new voter", look(4, 0, three, raft.HandoffStatus{}), look(4, 0, four, raft.HandoffStatus{}),
@@ -96,6 +98,7 @@ func TestRecentIsBounded(t *testing.T) {
 	v := &View{}
 	for epoch := range raft.Epoch(3 * maxRecent) {
 		next := &View{}
+		next.Role = raft.Leader
 		next.Election.Epoch, next.Leader = epoch+1, 1
 		next.Recent = RecentEvents(v, next, time.Time{})
 		v = next

@@ -35,6 +35,7 @@ type View struct {
 
 	LeaderContact  raft.Instant   // time of the last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
+	ActiveEpoch    raft.Epoch     // the latest in which this process has led, or fetched from the leader; 0 for none
 	FirstLeader    raft.Instant   // when this process first published a view with a leader; -1 for never
 	CurrentAt      raft.Instant   // see LastCurrent, which also covers the time as the leader
 	CaughtUp       bool           // this member has reached the leader's high watermark at least once
