@@ -2,17 +2,18 @@ package browser
 
 import (
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+)
 
-	"github.com/chromedp/chromedp"
+// Expressions about the page.
+const (
+	isDimmed   = `getComputedStyle(document.querySelector("#data")).opacity < 1 && !document.querySelector("#age").hidden`
+	isCurrent  = `getComputedStyle(document.querySelector("#data")).opacity == 1 && document.querySelector("#age").hidden`
+	graphParts = `(document.querySelector("#curve path").getAttribute("d").split("M").length - 1)`
 )
 
 func TestWithoutALeaderThePageNamesVotersThatDoNotRespond(t *testing.T) {
@@ -64,31 +65,110 @@ func TestWithoutALeaderThePageNamesVotersThatDoNotRespond(t *testing.T) {
 	}
 }
 
-func TestWithoutALeaderThePageShowsNoWriteRate(t *testing.T) {
-	const answer = `{"nodeID": 0, "members": [{"nodeID": 0, "status": {"nodeID": 0, "role": %q, "epoch": 1, "highWatermark": %d, "disk": {}}}]}`
-	page := showing(t, fmt.Sprintf(answer, "Leader", 0))
-	page.until(`document.querySelector("#leader").textContent === "node 0"`)
+func TestThePageDimsItsFiguresWhileItsMemberIsDown(t *testing.T) {
+	binary := build(t)
+	for _, fault := range []struct {
+		name       string
+		begin, end func(*voter, *testing.T)
+		notice     string
+	}{
+		{name: "stopped", begin: (*voter).kill, end: (*voter).start, notice: "This member does not answer: the connection failed."},
+		{
+			name:   "hanging",
+			begin:  func(v *voter, t *testing.T) { v.send(t, syscall.SIGSTOP) },
+			end:    func(v *voter, t *testing.T) { v.send(t, syscall.SIGCONT) },
+			notice: "This member does not answer within 10 s.",
+		},
+	} {
+		t.Run(fault.name, func(t *testing.T) {
+			member := newVoters(t, 1)[0]
+			startQuorum(t, binary, "browser", member)
+			page := member.open(t)
+			page.until(graphParts + ` >= 1`)
 
-	// One script shows all three answers, so that no poll comes between them.
-	script := fmt.Sprintf(`[%s, %s, %s].map(answer => {
-		for (const began = performance.now(); performance.now() === began; );
-		show(answer);
-		return document.querySelector("#rate").textContent !== "0";
-	}).slice(1).join()`, fmt.Sprintf(answer, "Leader", 0), fmt.Sprintf(answer, "Leader", 100), fmt.Sprintf(answer, "Prospective", 100))
-	if got := value(page, script); got != "true,false" {
-		t.Errorf("the page shows a rate with a leader, and then without one: %s, want true,false", got)
+			fault.begin(member, t)
+			page.until(isDimmed)
+			page.until(fmt.Sprintf(`document.querySelector("#notice").textContent === %q`, fault.notice))
+			page.until(`/^The figures are ([5-9]|\d\d+) s old/.test(document.querySelector("#age").textContent)`)
+			page.picture("-" + fault.name)
+
+			page.resize(360, 400, "light")
+			const ageIsInView = `scrollTo(0, 9999), String(scrollY > 100 && document.querySelector("#age").getBoundingClientRect().top >= 0)`
+			if value(page, ageIsInView) != "true" {
+				t.Error("the age is out of view at the end of the page on a phone")
+			}
+
+			fault.end(member, t)
+			page.until(isCurrent + ` && document.querySelector("#notice").hidden`)
+			page.until(graphParts + ` >= 2`)
+		})
 	}
 }
 
-func TestThePageSaysThatItsOwnMemberHangs(t *testing.T) {
-	member := startVoters(t, build(t))[0]
-	page := member.open(t)
+func TestThePageStartsANewGraphForAnotherQuorumOnItsPort(t *testing.T) {
+	binary := build(t)
+	first := newVoters(t, 1)[0]
+	second := new(*first)
+	startQuorum(t, binary, "second", second)
+	second.append(t, 5000)
+	second.kill(t)
 
-	member.send(t, syscall.SIGSTOP)
-	page.until(`document.querySelector("#notice").textContent.startsWith("This member does not answer")`)
+	startQuorum(t, binary, "first", first)
+	page := first.open(t)
+	page.until(graphParts + ` >= 1`)
+	for began := time.Now(); !regexp.MustCompile(`at most [1-9]`).MatchString(page.text("#caption")); {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("the graph shows no writes: %s", page.text("#caption"))
+		}
+		first.append(t, 100)
+		time.Sleep(200 * time.Millisecond)
+	}
 
-	member.send(t, syscall.SIGCONT)
-	page.until(`document.querySelector("#notice").hidden`)
+	first.kill(t)
+	second.start(t)
+	page.until(`document.querySelector("#cluster").textContent.includes("second") && document.querySelector("#rate").textContent === "0"`)
+	page.until(isCurrent)
+	// Its election may have added a few records.
+	if caption := page.text("#caption"); !regexp.MustCompile(`at most \d$`).MatchString(caption) {
+		t.Errorf("the caption is %q, want a graph without writes", caption)
+	}
+}
+
+func TestAnotherQuorumOnAVotersPortDoesNotPassForIt(t *testing.T) {
+	binary := build(t)
+	voters := startVoters(t, binary)
+	page := voters[1].open(t)
+
+	voters[0].kill(t)
+	stranger := newVoters(t, 1)[0]
+	stranger.health = voters[0].health
+	startQuorum(t, binary, "stranger", stranger)
+	page.until(`document.querySelector("#notice").textContent.includes("node 0: its address leads to node 0 of cluster stranger")`)
+	page.until(`["node 1", "node 2"].includes(document.querySelector("#leader").textContent)`)
+}
+
+func TestALeaderWithoutAStatusIsNoOutage(t *testing.T) {
+	binary := build(t)
+	voters := newVoters(t, 3)
+	voters[2].health = ""
+	startQuorum(t, binary, "browser", voters...)
+	page := voters[0].navigate(t)
+	page.until(`document.querySelector("#leader").textContent.startsWith("node ")`)
+	if page.text("#leader") != "node 2" {
+		handOff(t, binary, voters[0].controller, "--to", "2")
+	}
+
+	page.until(`document.querySelector("#notice").textContent.startsWith("The leader is node 2, but its status is not known")`)
+	for place, want := range map[string]string{"#leader": "node 2", "#rate": "–", "#readers": "–", "#spare": "–"} {
+		if got := page.text(place); got != want {
+			t.Errorf("%s shows %q, want %q", place, got, want)
+		}
+	}
+	page.picture("-unknown-leader")
+
+	voters[1].kill(t)
+	voters[2].kill(t)
+	page.until(`document.querySelector("#notice").textContent.startsWith("There is no leader")`)
 }
 
 func TestAVoterWithoutAHealthListenerDoesNotCountAsDown(t *testing.T) {
@@ -100,102 +180,5 @@ func TestAVoterWithoutAHealthListenerDoesNotCountAsDown(t *testing.T) {
 
 	if row := page.text("#voters summary"); !strings.Contains(row, "progress not known") {
 		t.Errorf("the row is %q, want progress not known", row)
-	}
-}
-
-// voter is a process of its own, so that a test can kill or freeze it.
-type voter struct {
-	health  string
-	process *os.Process
-}
-
-// startVoters runs a quorum of three for the time of the test. Each index is the node ID.
-func startVoters(t *testing.T, binary string) []voter {
-	t.Helper()
-	run := func(arguments ...string) string {
-		t.Helper()
-		out, err := exec.Command(binary, arguments...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("quorum %s: %v\n%s", strings.Join(arguments, " "), err, out)
-		}
-		return strings.TrimSpace(string(out))
-	}
-
-	const count = 3
-	free := freeAddresses(t, 3*count)
-	controllers, clients, healths := free[:count], free[count:2*count], free[2*count:]
-	var initial []string
-	for id, controller := range controllers {
-		initial = append(initial, fmt.Sprintf("%d@%s:%s", id, controller, run("random-uuid")))
-	}
-
-	var voters []voter
-	for id := range count {
-		dir := t.TempDir()
-		config := filepath.Join(dir, "quorum.properties")
-		properties := strings.Join([]string{
-			fmt.Sprintf("node.id=%d", id),
-			"log.dirs=" + filepath.Join(dir, "data"),
-			"log.reserve.bytes=0",
-			"log.ballast.bytes=0",
-			fmt.Sprintf("listeners=CONTROLLER://%s,CLIENT://%s,HEALTH://%s", controllers[id], clients[id], healths[id]),
-			"controller.quorum.bootstrap.servers=" + strings.Join(controllers, ","),
-		}, "\n")
-		if err := os.WriteFile(config, []byte(properties+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		run("format", "--cluster-id", "browser", "--config", config, "--initial-controllers", strings.Join(initial, ","))
-
-		member := exec.CommandContext(t.Context(), binary, "run", "--config", config)
-		member.Stderr = t.Output()
-		if err := member.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = member.Wait() }) // the test's context has killed it
-		voters = append(voters, voter{health: healths[id], process: member.Process})
-	}
-	return voters
-}
-
-// freeAddresses avoids 127.0.0.1, where an outgoing connection could take a port before its member
-// listens.
-func freeAddresses(t *testing.T, count int) []string {
-	t.Helper()
-	var free []string
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.2:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.Close() // only at the end, so that the ports differ
-		free = append(free, listener.Addr().String())
-	}
-	return free
-}
-
-// open shows the voter's page, and waits until that has a leader and the status of all voters.
-func (v voter) open(t *testing.T) tab {
-	t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		connection, err := net.Dial("tcp", v.health)
-		if err == nil {
-			_ = connection.Close()
-			break
-		}
-		if time.Since(began) > time.Minute {
-			t.Fatal(err)
-		}
-	}
-
-	page := tab{t: t, ctx: chromium(t)}
-	page.do("open "+v.health, chromedp.Navigate("http://"+v.health+"/"))
-	page.until(`document.querySelector("#leader").textContent.startsWith("node ") && document.querySelector("#notice").hidden`)
-	return page
-}
-
-func (v voter) send(t *testing.T, signal syscall.Signal) {
-	t.Helper()
-	if err := v.process.Signal(signal); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -179,10 +179,10 @@ func (r *tide) Read(p []byte) (int, error) {
 }
 
 // handOff retries while a new quorum is busy with its voters' endpoint updates.
-func handOff(t *testing.T, binary, controller string) {
+func handOff(t *testing.T, binary, controller string, flags ...string) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		out, err := exec.Command(binary, "handoff", "--bootstrap-controller", controller).CombinedOutput()
+		out, err := exec.Command(binary, append([]string{"handoff", "--bootstrap-controller", controller}, flags...)...).CombinedOutput()
 		if err == nil {
 			return
 		}
@@ -255,9 +255,11 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	}
 	page.resize(1100, 100, "light") // a screenshot is as tall as the page, but at least as tall as the window
 	page.picture("")
-	page.resize(360, 740, "dark")
-	if width := value(page, `String(document.documentElement.scrollWidth)`); width != "360" {
-		t.Errorf("on a phone of 360 pixels the page is %s pixels wide", width)
+	for _, width := range []int64{833, 832, 689, 641, 360} {
+		page.resize(width, 740, "dark")
+		if got := value(page, `String(document.documentElement.scrollWidth)`); got != fmt.Sprint(width) {
+			t.Errorf("in a window of %d pixels the page is %s pixels wide", width, got)
+		}
 	}
 	page.picture("-phone")
 
@@ -272,6 +274,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	if says := page.text("#pause"); says != "Go on" {
 		t.Errorf("the button says %q after a click, want Go on", says)
 	}
+	page.until(isDimmed + ` && document.querySelector("#age").textContent.startsWith("Paused. The figures are ")`)
 	asked := value(page, `[...new Set(performance.getEntriesByType("resource").map(e => e.name))].filter(n => !n.startsWith("data:")).join()`)
 	if want := address + "v1/members"; asked != want {
 		t.Errorf("the page asked for %s, want nothing but %s", asked, want)

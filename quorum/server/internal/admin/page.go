@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -97,6 +98,9 @@ func (s *Handlers) askAround(ctx context.Context, v *published.View) []status.An
 					continue
 				}
 				m, err := c.Status(ctx, net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port))))
+				if err == nil {
+					err = checkIdentity(m, a.NodeID, own.ClusterID)
+				}
 				if err != nil {
 					a.Error = err.Error()
 					return
@@ -110,4 +114,14 @@ func (s *Handlers) askAround(ctx context.Context, v *published.View) []status.An
 	wg.Wait()
 	slices.SortFunc(answers, func(a, b status.Answer) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return answers
+}
+
+// checkIdentity fails if another process has taken a voter's HEALTH address. A member that has not
+// joined yet may know no cluster ID.
+func checkIdentity(m *status.Member, nodeID int32, clusterID string) error {
+	otherCluster := m.ClusterID != clusterID && m.ClusterID != "" && clusterID != ""
+	if otherCluster || m.NodeID != nodeID {
+		return fmt.Errorf("its address leads to node %d of cluster %s", m.NodeID, m.ClusterID)
+	}
+	return nil
 }
