@@ -1,5 +1,7 @@
 // Package dial has a client's settings, and applies them to one socket: TCP and TLS. It knows no
 // protocol, so it serves the HTTP requests of the administration as well as package session.
+//
+// Do not rely on this package: it may change with any release.
 package dial
 
 import (

@@ -1,6 +1,8 @@
 // Package failure has the errors that all layers of the client share, and says what each means:
 // whether a retry can help (Permanent), and whether the settings are wrong or the quorum is down
 // (IsRefusal). It does no I/O.
+//
+// Do not rely on this package: it may change with any release.
 package failure
 
 import "errors"

@@ -6,4 +6,6 @@
 //
 // The Reader decides when to stay and when to move, and its session.Stream holds the connections. Read
 // reader.go first, and then the table of states in state.go.
+//
+// Do not rely on this package: it may change with any release.
 package follow

@@ -1,5 +1,7 @@
 // Package history identifies a position in the log, and asks a member whether its log still has it.
 // After a recovery or restore, the same offset may name another record.
+//
+// Do not rely on this package: it may change with any release.
 package history
 
 import (

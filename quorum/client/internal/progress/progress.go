@@ -1,5 +1,7 @@
 // Package progress tells whether the calls of one Log or Table advance, and if not, why. It implements
 // their idle timeout.
+//
+// Do not rely on this package: it may change with any release.
 package progress
 
 import (

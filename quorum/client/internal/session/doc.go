@@ -18,4 +18,6 @@
 // A caller may use a Conn only within the function that has received it, except for that of FindCopy.
 // To change this package, begin with the invariants in session.go, and then read pool.go and opening.go.
 // ADR 32 has the reasons.
+//
+// Do not rely on this package: it may change with any release.
 package session

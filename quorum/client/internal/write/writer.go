@@ -8,6 +8,8 @@
 // full volume waits without holding up the tombstones that would free it.
 //
 // Read batch.go first, and then queue.go. ADR 32 has the reasons.
+//
+// Do not rely on this package: it may change with any release.
 package write
 
 import (

@@ -1,5 +1,7 @@
 // Package fakemember starts listeners on a test's memnet whose responses the test chooses. The tests of
 // the client use them for responses that real members send only with rare timing.
+//
+// Do not rely on this package: it may change with any release.
 package fakemember
 
 import (
