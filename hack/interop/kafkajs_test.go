@@ -4,6 +4,7 @@ package interop
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,6 +29,21 @@ func nodeExampleWith(t *testing.T, fault string) program {
 	return program{
 		"env", "FAULT=" + fault, "BOOTSTRAP=" + q.bootstrap(), "USER_DIR=" + q.user("counter"),
 		"node", "--require", "./clients/kafkajs-faults.js", "../../docs/examples/flags.js",
+	}
+}
+
+func TestNodeExampleReadsAsAUserWithAGroupPrefix(t *testing.T) {
+	needKafkaJS(t)
+	inTurn(t, asking)
+	v := startSecureVoter(t, quorum(), "--user edge --role append --group-prefix edge-")
+	quorum().output(t, v.as("edge", "put", "flag", "on")...)
+
+	example := program{
+		"env", "BOOTSTRAP=" + v.client(), "USER_DIR=" + filepath.Join(v.access, "user-edge"), "GROUP_PREFIX=edge-",
+		"node", "../../docs/examples/flags.js",
+	}
+	if got := example.output(t, "0"); got != "flag=on\n" {
+		t.Errorf("got %q, want flag=on", got)
 	}
 }
 
