@@ -167,6 +167,22 @@ func TestDevKeepsItsTopic(t *testing.T) {
 	})
 }
 
+func TestDevUserHasTheFilesOfASecret(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, "dev", "--tls", "--topic", "settings", "--voters", "1", "-o", "json")
+		defer c.stop(t)
+		user := filepath.Dir(c.addresses(t).ClientProperties)
+
+		for name, want := range map[string]string{
+			"username": devUser, "password": "", "ca.crt": "CERTIFICATE", "bootstrap.servers": "127.0.0.1:", "topic": "settings",
+		} {
+			if got, err := os.ReadFile(filepath.Join(user, name)); len(got) == 0 || !strings.Contains(string(got), want) {
+				t.Errorf("the file %s has %q (%v), want %q in it", name, got, err, want)
+			}
+		}
+	})
+}
+
 func TestDevResumesFromItsDirectory(t *testing.T) {
 	dir := t.TempDir()
 	var first devAddresses
