@@ -215,6 +215,11 @@ func (c *cluster) start(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
+	return c.launch(ctx, m, args)
+}
+
+// launch is start with a given command line.
+func (c *cluster) launch(ctx context.Context, m *member, args []string) error {
 	args = m.inCgroup(args)
 	if m.ID < len(c.hosts) {
 		args = c.hosts[m.ID].Command(args...)

@@ -25,7 +25,7 @@ type options struct {
 	tableKeys           int
 	quorums, properties []string
 	etcd, nats, fleet   string
-	kafka               string
+	kafka, consul       string
 	kafkaPlateau        time.Duration
 	readersMax          int
 	hashicorpBatch      int
@@ -54,7 +54,7 @@ func parseFlags() *options {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
 	flag.StringVar(&o.scenarios, "scenarios", "writers", "scenarios to measure, separated by commas: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours", "systems to measure: floor, hashicorp, etcd, nats, kafka, kafka-flush, ours (with franz-go) or tables")
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours", "systems to measure: floor, hashicorp, etcd, nats, consul, kafka, kafka-flush, ours (with franz-go) or tables")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.DurationVar(&o.deadline, "deadline", 0, "how long one system may take for one scenario (default: enough for each scenario)")
@@ -64,6 +64,7 @@ func parseFlags() *options {
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.StringVar(&o.nats, "nats", beside("bench-nats"), "the server of NATS")
+	flag.StringVar(&o.consul, "consul", beside("bench-consul"), "Consul 1.14 or later")
 	flag.StringVar(&o.kafka, "kafka", "", "the directory with Apache Kafka's jars, which hack/bench/kafka-jars prints")
 	flag.DurationVar(&o.kafkaPlateau, "kafka-plateau", 30*time.Second, "Kafka warms up until its rate has not risen for this long")
 	flag.StringVar(&o.fleet, "fleet", beside("bench-fleet"), "the clients of the families start and restart")
@@ -172,6 +173,7 @@ const (
 	hashicorpKind  kind = "hashicorp"
 	etcdKind       kind = "etcd"
 	natsKind       kind = "nats"
+	consulKind     kind = "consul"
 	kafkaKind      kind = "kafka"
 	kafkaFlushKind kind = "kafka-flush"
 	oursKind       kind = "ours"
@@ -203,6 +205,8 @@ func chooseEntrants(o *options) ([]entrant, error) {
 				return nil, fmt.Errorf("this program was built without %s: want -tags=%[1]s, as in make bench-programs", k)
 			}
 			all = append(all, entrant{word, k, optional[k](o)})
+		case consulKind:
+			all = append(all, entrant{name: word, kind: k, system: consul{program: o.consul}})
 		case kafkaKind, kafkaFlushKind:
 			kafka, err := newApacheKafka(o.kafka, k == kafkaFlushKind)
 			if err != nil {
@@ -216,7 +220,7 @@ func chooseEntrants(o *options) ([]entrant, error) {
 			}
 			all = append(all, ours...)
 		default:
-			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, kafka, kafka-flush, ours or tables", word)
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, nats, consul, kafka, kafka-flush, ours or tables", word)
 		}
 	}
 	for i, e := range all {

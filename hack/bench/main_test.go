@@ -54,6 +54,9 @@ func TestTheReleaseMeasuresEveryScenario(t *testing.T) {
 		measured = append(measured, strings.Split(match[1], ",")...)
 	}
 	for _, s := range allScenarios() {
+		if slices.Contains(s.kinds, consulKind) {
+			continue // the script serve measures their whole family
+		}
 		all = append(all, s.name)
 		if slices.Contains(s.kinds, kafkaKind) {
 			ofKafka = append(ofKafka, s.name)

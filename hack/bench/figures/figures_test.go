@@ -51,7 +51,7 @@ BenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms
 }
 
 func TestFilesHaveTheirOwnMachineAndUnits(t *testing.T) {
-	all := published{quorum: parsed(t, "quorum: 0.8.0\nBenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms"), operator: parsed(t, ""), files: parsed(t, `
+	all := published{quorum: parsed(t, "quorum: 0.8.0\nBenchmarkLog/gap=kill/system=etcd 1 1200 gap-ms"), operator: parsed(t, ""), serve: parsed(t, ""), files: parsed(t, `
 cpu: Xeon
 cores: 2
 quorum: 0.9.0

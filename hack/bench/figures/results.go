@@ -30,13 +30,16 @@ type turn struct{ scenario, system string }
 var operatorTurn = turn{scenario: "operator", system: "ours"}
 
 // published has the results of each make target.
-type published struct{ quorum, files, operator *results }
+type published struct{ quorum, files, operator, serve *results }
 
 func readPublished(dir string) (published, error) {
 	quorum, quorumErr := readResults(filepath.Join(dir, "quorum.txt"))
 	files, filesErr := readResults(filepath.Join(dir, "files.txt"))
 	operator, operatorErr := readResults(filepath.Join(dir, "operator.txt"))
-	return published{quorum: quorum, files: files, operator: operator}, errors.Join(quorumErr, filesErr, operatorErr)
+	serve, serveErr := readResults(filepath.Join(dir, "serve.txt"))
+
+	all := published{quorum: quorum, files: files, operator: operator, serve: serve}
+	return all, errors.Join(quorumErr, filesErr, operatorErr, serveErr)
 }
 
 func readResults(path string) (*results, error) {

@@ -15,6 +15,7 @@ func (p published) blocks() map[string]string {
 	blocks := p.quorum.blocks()
 	maps.Copy(blocks, p.files.filesBlocks())
 	blocks["operator"] = p.operator.operator() + "\n" + p.operator.setup.caption()
+	blocks["serve"] = p.serve.serveBlock()
 	return blocks
 }
 
