@@ -196,6 +196,11 @@ func (q *devQuorum) printUsage(kept bool, form program.Output) error {
 		fmt.Fprintf(&b, "  %s %s\n", cmp.Or(q.env.Called, "quorum"), c)
 	}
 	fmt.Fprintf(&b, `
+The same over HTTP, with curl or a client for Consul:
+  %s serve flags/ &
+  curl --retry 5 --retry-connrefused '127.0.0.1:8500/v1/kv/flags/checkout?raw'
+`, cmp.Or(q.env.Called, "quorum"))
+	fmt.Fprintf(&b, `
 The same with a Kafka client:
   echo greeting:hello | %[3]s -b %[1]s -t %[2]s -p 0 -P -K :
   %[3]s -b %[1]s -t %[2]s -p 0 -C -o beginning -e
