@@ -8,7 +8,7 @@
 // Start reading at their table in procedures_test.go. manual_test.go takes the blocks from the
 // pages, user.bash has the functions that cause faults and check the results, and runner_test.go
 // gives each procedure a namespace and a terminal. teams_test.go and teams.bash run the three teams of
-// the Traefik example.
+// the Traefik example, and serve_test.go and serve.bash a Python program beside `quorum serve`.
 //
 // The script shell starts the cluster, both for the tests and for a reader who has no other.
 package tutorial

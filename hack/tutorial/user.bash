@@ -244,18 +244,23 @@ add_earlier_revision() {
 		kubectl create --raw "/apis/apps/v1/namespaces/$NAMESPACE/controllerrevisions" -f - >/dev/null
 }
 
-# hang_follower: stops the process of the follower $HUNG, so that its ports accept connections but never respond. Its cgroup has the
-# Pod's UID, and this machine sees the processes of all nodes.
+# quorum_pid POD: the Pod's process /quorum. Its cgroup has the Pod's UID, and this machine sees the processes of all nodes.
+quorum_pid() {
+	local uid cgroup pid=
+	uid=$(kubectl get pod "$1" -o jsonpath='{.metadata.uid}')
+	for cgroup in $(grep -ls "pod$uid" /proc/[0-9]*/cgroup); do
+		if grep -qsxz /quorum "${cgroup%/*}/cmdline"; then pid=$(cut -d / -f 3 <<<"$cgroup"); fi
+	done
+	echo "$pid"
+}
+
+# hang_follower: stops the process of the follower $HUNG, so that its ports accept connections but never respond.
 hang_follower() {
-	local uid cgroup
 	LEADER=$(field .status.leader.pod)
 	HUNG=orders-1
 	if [ "$LEADER" = $HUNG ]; then HUNG=orders-2; fi
 
-	uid=$(kubectl get pod $HUNG -o jsonpath='{.metadata.uid}')
-	for cgroup in $(grep -ls "pod$uid" /proc/[0-9]*/cgroup); do
-		if grep -qsxz /quorum "${cgroup%/*}/cmdline"; then HUNG_PID=$(cut -d / -f 3 <<<"$cgroup"); fi
-	done
+	HUNG_PID=$(quorum_pid $HUNG)
 	kill -STOP "$HUNG_PID"
 	kubectl wait mq orders --for=condition=FaultTolerant=false --timeout=2m
 }
