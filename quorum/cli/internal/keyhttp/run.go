@@ -13,7 +13,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/healthport"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/sidecar"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
 // maxHeaderBytes limits a request's key, query and headers together.
@@ -35,7 +34,7 @@ type Options struct {
 }
 
 // Run serves the keys until ctx ends. Waiting reads then return, and all other requests complete. It
-// waits out an outage at its start, but fails if the quorum refuses the user or a prefix.
+// waits out an outage at its start, but fails on a permanent error, such as a refused user or prefix.
 func Run(ctx context.Context, o Options) error {
 	var stores []*store
 	var background sync.WaitGroup
@@ -88,22 +87,38 @@ func Run(ctx context.Context, o Options) error {
 func load(ctx context.Context, o Options, prefix string, log *slog.Logger) (*client.Table, error) {
 	options := client.TableOptions{Prefix: prefix, IdleTimeout: o.Timeout, AllowStale: true, MaxBytes: o.MaxBytes}
 	warnings := sidecar.NewWarnings(log)
-	for {
+	for ctx.Err() == nil {
 		table, err := o.Client.OpenTable(ctx, o.Bootstrap, options)
+		if err != nil && ctx.Err() == nil && !client.IsRefusal(err) && !errors.Is(err, client.ErrTooManyKeys) {
+			warnings.Warn("Cannot load the keys; not listening yet", err)
+			table, err = awaitQuorum(ctx, o, options)
+		}
+
 		switch {
-		case err == nil:
+		case table != nil:
 			loaded := table.Status()
 			log.Info("Loaded the keys", "cluster", loaded.ClusterID, "offset", loaded.Offset, "keys", loaded.Keys)
 			return table, nil
-		case ctx.Err() != nil:
-			return nil, nil //nolint:nilerr // a signal is the normal end
-		case client.IsRefusal(err) || errors.Is(err, client.ErrTooManyKeys):
+		case err != nil && ctx.Err() == nil:
 			return nil, fmt.Errorf("prefix %q: %w", prefix, withAdvice(err))
 		}
-
-		warnings.Warn("Cannot load the keys; not listening yet", err)
-		sleep.For(ctx, checkInterval)
 	}
+	return nil, nil
+}
+
+// awaitQuorum leaves it to the client to tell an outage from a permanent error, such as a member that
+// is too old. After a minute of outage it returns neither a Table nor an error, so that the caller can
+// log the current cause.
+func awaitQuorum(ctx context.Context, o Options, options client.TableOptions) (*client.Table, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+
+	options.KeepTrying = true
+	table, err := o.Client.OpenTable(ctx, o.Bootstrap, options)
+	if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) { // a socket may time out before ctx does
+		return table, nil
+	}
+	return table, err
 }
 
 // serveUntilDone lets the requests in flight complete, so that a signal leaves no outcome unknown.

@@ -15,7 +15,7 @@ const (
 	// maxSilence is how long a Table may be out of contact before its waiting reads fail. It outlasts an
 	// election.
 	maxSilence = 10 * time.Second
-	// checkInterval is the time between two checks of a Table's status, or two attempts to load it.
+	// checkInterval is the time between two checks of a Table's status.
 	checkInterval = time.Second
 )
 
@@ -46,7 +46,7 @@ func (s *store) signalChanges(ctx context.Context) {
 	for ctx.Err() == nil {
 		for event, err := range s.table.Watch(ctx) {
 			switch {
-			case err != nil: // the Watch ends, and reportContact tells the waiters
+			case err != nil: // the Watch may end, and reportContact tells the waiters
 			case event.Kind == client.EventLoaded: // a key may have been deleted before this Watch began
 				s.waiters.allChanged()
 			default:
