@@ -25,6 +25,7 @@ const (
 // handler serves the routes. Each of its methods either responds and returns the status, or returns
 // an error and has written nothing.
 type handler struct {
+	address   string // of the listener
 	prefixes  prefixes
 	stores    map[string]*store // by prefix
 	responses *responseCounts
@@ -65,7 +66,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (status int, err
 	case request.Txn:
 		return h.serveTxn(w, r, parsed)
 	case request.Leader:
-		fmt.Fprintf(w, "%q", h.leaderAddress(r))
+		fmt.Fprintf(w, "%q", h.leaderAddress())
 	case request.Self:
 		fmt.Fprintf(w, `{"Config":{"Datacenter":%q,"NodeName":"quorum"}}`, request.Datacenter)
 	}
@@ -161,13 +162,13 @@ func (h *handler) txn(ctx context.Context, ops []request.Operation) (outcome, er
 }
 
 // leaderAddress is the sidecar's own address, or empty in an outage. Clients only check which it is.
-func (h *handler) leaderAddress(r *http.Request) string {
+func (h *handler) leaderAddress() string {
 	for _, s := range h.stores {
 		if s.contact(s.table.Status()).Err != nil {
 			return ""
 		}
 	}
-	return r.Host
+	return h.address
 }
 
 // readBody refuses a body that is declared too large without reading it.

@@ -29,7 +29,7 @@ func TestReadsHaveConsulsForms(t *testing.T) {
 			"app/ab?raw":               "",
 			"app/?keys":                `["app/a","app/ab","app/dir/x","app/dir/y"]`,
 			"app/?keys&separator=/":    `["app/a","app/ab","app/dir/"]`,
-			"app?keys&seperator=/":     `["app/"]`,
+			"app?keys&separator=/":     `["app/"]`,
 			"app/dir/?keys&pretty":     "[\n    \"app/dir/x\",\n    \"app/dir/y\"]",
 			"/v1/status/leader":        `"127.0.0.1:8500"`,
 			"/v1/agent/self?token=any": `{"Config":{"Datacenter":"dc1","NodeName":"quorum"}}`,

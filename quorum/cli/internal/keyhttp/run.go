@@ -77,8 +77,9 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	h.address = listener.Addr().String()
 	probes.stores.Store(&stores)
-	o.Log.Info("Serving the keys", "listener", listener.Addr().String())
+	o.Log.Info("Serving the keys", "listener", h.address)
 	return serveUntilDone(ctx, listener, h, o)
 }
 
@@ -143,6 +144,8 @@ func serveUntilDone(ctx context.Context, listener net.Listener, h http.Handler, 
 	if err := server.Shutdown(ctx); err != nil {
 		o.Log.Warn("Closed the connections of clients that had stalled", "err", err)
 	}
-	<-ended
+	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve the keys: %w", err)
+	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 const (
 	defaultWait = 5 * time.Minute
 	maxWait     = 10 * time.Minute
+
+	oldSeparator = "seperator" //nolint:misspell // Consul has kept its early spelling
 )
 
 // generalParameters are those that Consul's clients may add to any request, from options that all
@@ -90,7 +92,7 @@ func checkOnly(kind, only string, given ...string) error {
 }
 
 func parseRead(key string, q query) (Request, error) {
-	if err := q.allow("raw", "recurse", "keys", "separator", "seperator"); err != nil {
+	if err := q.allow("raw", "recurse", "keys", "separator", oldSeparator); err != nil {
 		return nil, err
 	}
 
@@ -100,7 +102,7 @@ func parseRead(key string, q query) (Request, error) {
 		return nil, errNoKey
 	case q.Has("keys"):
 		r.Form = AsKeys
-		r.Separator = cmp.Or(q.Get("separator"), q.Get("seperator")) // Consul has kept its early misspelling
+		r.Separator = cmp.Or(q.Get("separator"), q.Get(oldSeparator))
 	case q.Has("raw") && !r.Tree:
 		r.Form = AsRaw
 	}
