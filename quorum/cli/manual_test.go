@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,53 +10,85 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 )
 
-// TestQuickStart follows the README: it starts quorum dev, exports the printed variables, and turns a directory into keys and files.
+// TestQuickStart follows the README: it starts quorum dev, exports the printed variables, and runs each command of the
+// first try. Their output must be the README's, except for offsets, times and IDs.
 func TestQuickStart(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`(?m)^quorum ([^#\n]*)`).FindAllStringSubmatch(string(readme), -1)
-	if len(commands) != 6 {
-		t.Fatalf("the README has the commands %q, want dev, apply, put, get, handoff and sync", commands)
+	steps := regexp.MustCompile("(?m)^\\$ (.*)\n((?:[^$`].*\n)*)").FindAllStringSubmatch(string(readme), -1)
+	if len(steps) != 6 || !strings.Contains(string(readme), "\nquorum dev ") {
+		t.Fatalf("the README has the commands %q, want dev, and then put, apply, sync, cat, serve and curl", steps)
 	}
+
+	varying := regexp.MustCompile(`(offset[ =]|time=|cluster=)\S+`)
+	stable := func(output string) string { return strings.TrimSpace(varying.ReplaceAllString(output, "$1")) }
 	synctest.Test(t, func(t *testing.T) {
-		readLine := func(c *command) string {
-			line, err := c.out.ReadString('\n')
-			if err != nil {
-				t.Fatalf("%v; standard error: %s", err, c.stderr)
-			}
-			return strings.TrimSpace(line)
-		}
-		dev := start(t, strings.Fields(commands[0][1])...)
+		dev := start(t, "dev")
 		defer dev.stop(t)
-		for line := ""; !strings.HasPrefix(line, "Ctrl-C"); line = readLine(dev) {
-			if variable, ok := strings.CutPrefix(line, "export "); ok {
+		for line := ""; !strings.HasPrefix(line, "Ctrl-C"); {
+			if line, err = dev.out.ReadString('\n'); err != nil {
+				t.Fatalf("%v; standard error: %s", err, dev.stderr)
+			}
+			if variable, ok := strings.CutPrefix(strings.TrimSpace(line), "export "); ok {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv(name, value)
 			}
 		}
-		files := t.TempDir()
-		here := strings.NewReplacer("docs/", "../../docs/", "/tmp/flags", files)
-		for i, want := range []string{"flags/flags.json", "", "on", "(measured by the old leader)"} {
-			c := start(t, strings.Fields(here.Replace(commands[i+1][1]))...)
-			if got := readLine(c); !strings.HasSuffix(got, want) {
-				t.Errorf("%s printed %q, want %q", commands[i+1][0], got, want)
+
+		here := strings.NewReplacer("docs/", "../../docs/", "/tmp/flags", t.TempDir(), "'", "")
+		for _, step := range steps {
+			check := func(got string) {
+				if stable(got) != stable(step[2]) {
+					t.Errorf("%s printed\n%s\nbut the README has\n%s", step[1], got, step[2])
+				}
 			}
-			_, _ = io.Copy(io.Discard, c.out) // until the command has exited
-			c.stop(t)
-		}
-		sidecar := start(t, strings.Fields(here.Replace(commands[5][1]))...)
-		time.Sleep(time.Second)
-		sidecar.stop(t)
-		for name, want := range map[string]string{"banner": "on", "flags.json": "checkout"} {
-			if got, err := os.ReadFile(filepath.Join(files, name)); !strings.Contains(string(got), want) {
-				t.Errorf("%s has %q, want %q: %v", name, got, want, err)
+			args := strings.Fields(here.Replace(step[1]))
+			if args[len(args)-1] != "&" {
+				check(outputOf(t, args))
+				continue
 			}
+
+			background := start(t, args[1:len(args)-1]...)
+			time.Sleep(time.Second)
+			defer func() {
+				background.stop(t)
+				check(background.stderr.String())
+			}()
 		}
 	})
+}
+
+// outputOf runs quorum, cat or curl, and returns all that it has printed.
+func outputOf(t *testing.T, args []string) string {
+	t.Helper()
+	var output []byte
+	var err error
+	switch args[0] {
+	case "cat":
+		output, err = os.ReadFile(args[1])
+	case "curl":
+		web := http.Client{Transport: &http.Transport{DialContext: memnet.For(t).Dial, DisableKeepAlives: true}}
+		var response *http.Response
+		if response, err = web.Get("http://" + args[1]); err == nil {
+			defer response.Body.Close()
+			output, err = io.ReadAll(response.Body)
+		}
+	default:
+		c := start(t, args[1:]...)
+		output, err = io.ReadAll(c.out) // until the command has exited
+		c.stop(t)
+		output = append(output, c.stderr.Bytes()...)
+	}
+	if err != nil {
+		t.Fatalf("%s: %v", args, err)
+	}
+	return string(output)
 }
 
 // TestCommandsInTheManualExist checks the subcommand and the flags of every quorum command in a shell block.

@@ -248,7 +248,7 @@ var tables = []table{
 	{name: "update-cost", rows: inUpdates("peak-MiB", "A member's peak memory in a rolling update under %s, MiB", false)},
 }
 
-// highlight is a row of the README, with one of our clients beside Kafka, etcd and NATS.
+// highlight is a row of the summary, with one of our clients beside Kafka, etcd and NATS.
 type highlight struct {
 	row  row
 	ours column

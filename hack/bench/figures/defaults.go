@@ -34,7 +34,7 @@ func (r *results) mayLackTLS(of row) bool {
 	})
 }
 
-// checkDefaults refuses results in which a row lacks the TLS that it must have, or that lack a row of the README.
+// checkDefaults refuses results in which a row lacks the TLS that it must have, or that lack a highlight.
 func (r *results) checkDefaults() error {
 	var problems []error
 	for _, t := range tables {

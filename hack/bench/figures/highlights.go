@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// levelMark follows a peer's figure if it is level with ours. The README explains it.
+// levelMark follows a peer's figure if it is level with ours. docs/benchmarks.md explains it.
 const levelMark = "≈"
 
-// highlights returns the README's table, and the machine of its rows. It leaves the ranges to
-// docs/benchmarks.md.
+// highlights returns the summary of docs/benchmarks.md, and the machine of its rows. It leaves the
+// ranges to the other tables.
 func (r *results) highlights() string {
 	var lines [][]string
 	for _, h := range highlights {

@@ -2,7 +2,7 @@
 //
 // results.go reads those files, and refuses one that mixes two machines or versions. defaults.go
 // labels the rows without TLS, and refuses a run that has not measured the defaults.
-// catalog.go chooses the figures and names them, tables.go, highlights.go, files.go, serve.go,
+// catalog.go chooses the figures and names them, tables.go, highlights.go, headlines.go, files.go, serve.go,
 // sizing.go and plots.go format them, and main.go puts them between the markers of the pages.
 package main
 

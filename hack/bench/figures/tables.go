@@ -14,6 +14,7 @@ import (
 func (p published) blocks() map[string]string {
 	blocks := p.quorum.blocks()
 	maps.Copy(blocks, p.files.filesBlocks())
+	blocks["headlines"] = p.headlines()
 	blocks["operator"] = p.operator.operator() + "\n" + p.operator.setup.caption()
 	blocks["serve"] = p.serve.serveBlock()
 	return blocks
@@ -25,7 +26,6 @@ func (r *results) blocks() map[string]string {
 		"setup":      r.setup.caption() + r.setup.versions() + r.setup.kafka(),
 		"highlights": r.highlights(),
 		"behind":     r.behind(),
-		"machine":    r.setup.caption(),
 		"sizing":     r.sizing(),
 	}
 	for _, t := range tables {
