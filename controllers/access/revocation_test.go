@@ -129,6 +129,17 @@ func TestARevokedUsersPreviousChosenPasswordIsRefused(t *testing.T) {
 	w.expectLogin("app", "chosen", false)
 }
 
+func TestARevokedGeneratedPasswordIsRefusedAsAChosenOne(t *testing.T) {
+	w, _ := choosing(t)
+	w.list(`{name: app, role: Append}`, isSecured)
+	generated := w.password("app")
+	w.list(`{name: app, role: None}`, isSecured)
+
+	w.Passwords["app"] = Password{Text: generated}
+	w.list(chosenApp, v1alpha1.ReasonInvalidSecret)
+	w.expectLogin("app", generated, false)
+}
+
 func TestOnlyANamespaceThatHasHadACopyRevokesByLeaving(t *testing.T) {
 	w := secured(t)
 	w.list(`{name: app, role: Read, namespaces: [a, b, misspelled]}`, isSecured)
