@@ -107,12 +107,13 @@ func (r *Reader) isAtLeader() bool {
 
 // fetchAtLeader fetches from the leader. After an election it first verifies the position.
 func (r *Reader) fetchAtLeader(ctx context.Context) (p fetchResponse, err error) {
-	version := int16(fetchVersion)
-	if r.prefersLeader() || r.stays() {
-		version = fetchVersionNoRedirect
-	}
+	wasMoving := r.stream.Moving() // AtLeader cancels a move to the leader
 	rejected := false
 	err = r.stream.AtLeader(ctx, func(k *session.Conn, t session.Topology) (err error) {
+		version := int16(fetchVersion)
+		if r.prefersLeader() || r.stays() || wasMoving {
+			version = fetchVersionNoRedirect
+		}
 		p, err = r.verifyAndFetch(k, t, version)
 		rejected = failure.HasCode(err, raft.NotLeaderOrFollower)
 		return err

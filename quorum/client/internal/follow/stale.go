@@ -34,6 +34,9 @@ func LeaderOrCopy(
 		limited, cancel := q.Monitor.WithSilence(ctx, limit, failure.ErrIdle)
 		err := fromLeader(limited)
 		cancel()
+		if errors.Is(err, failure.ErrIdle) && ctx.Err() != nil {
+			err = q.Interrupted(ctx, nil) // the caller's own cause, and not this function's
+		}
 		if !errors.Is(err, failure.ErrIdle) || ctx.Err() != nil {
 			q.Monitor.SetCopyError(nil)
 			return nil, err
