@@ -37,7 +37,8 @@ var serveBugs = []planted{
 		name: "an unknown outcome gets 503", within: 10, finds: []string{"not linearizable"},
 		edits: []edit{{
 			file: "cli/internal/keyhttp/errors.go",
-			old:  "errors.Is(err, client.ErrUnknownOutcome)", new: "!BUG && errors.Is(err, client.ErrUnknownOutcome)",
+			old:  "		return http.StatusGatewayTimeout\n",
+			new:  "		if BUG {\n			return http.StatusServiceUnavailable\n		}\n		return http.StatusGatewayTimeout\n",
 		}},
 	},
 }
