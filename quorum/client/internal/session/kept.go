@@ -26,7 +26,8 @@ func (k *Conn) ExpectCalls() {
 	s.member(k.member).calledAt = time.Now()
 }
 
-// PrepareWrite opens a connection to the known leader, for a write that will follow soon.
+// PrepareWrite opens a connection to the known leader, besides the one that a new Table is about
+// to take for its load.
 func (q *Requester) PrepareWrite() {
 	s := q.session
 	s.mu.Lock()
@@ -34,7 +35,7 @@ func (q *Requester) PrepareWrite() {
 	if s.known.Leader != "" {
 		m := s.member(s.known.Leader)
 		m.calledAt = time.Now()
-		s.openIdle(m)
+		s.openIdle(m, min(len(m.idle), 1))
 	}
 }
 
@@ -50,7 +51,7 @@ func (s *session) tookForReading(taken *Conn, lastSync *time.Time) {
 		m.calledAt = later(m.calledAt, *lastSync)
 	}
 	if wasKept || syncs {
-		s.openIdle(m)
+		s.openIdle(m, 0)
 	}
 }
 

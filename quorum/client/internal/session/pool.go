@@ -140,13 +140,13 @@ func (s *session) idleNeeded(m *member) int {
 	return 0
 }
 
-// openIdle opens the idle connections that a member lacks, unless a dial there has just failed. The
-// caller holds mu.
-func (s *session) openIdle(m *member) {
+// openIdle opens the idle connections that a member lacks, unless a dial there has just failed. claimed
+// is the number of idle connections that a reader is about to take. The caller holds mu.
+func (s *session) openIdle(m *member, claimed int) {
 	if !time.Now().After(m.budget.retryAt) {
 		return
 	}
-	for range s.idleNeeded(m) - len(m.idle) - len(m.openings) {
+	for range s.idleNeeded(m) + claimed - len(m.idle) - len(m.openings) {
 		s.open(m)
 	}
 }

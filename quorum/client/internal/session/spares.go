@@ -43,7 +43,7 @@ func (s *session) wrote() {
 		for _, idle := range m.idle {
 			s.watchIdle(m, idle.Conn)
 		}
-		s.openIdle(m)
+		s.openIdle(m, 0)
 		if len(m.idle) > 0 {
 			informant = m
 		}
