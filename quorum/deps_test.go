@@ -46,10 +46,14 @@ func TestDependencies(t *testing.T) {
 
 // TestKafkaMessagesStayAtTheBorder: only wire, client and the server's request handlers and access checks know Kafka's messages.
 func TestKafkaMessagesStayAtTheBorder(t *testing.T) {
+	border := []string{
+		"wire", "server", "server/internal/access",
+		"client", "client/internal/session", "client/internal/history", "client/internal/follow", "client/internal/write",
+	}
 	for line := range strings.Lines(list(t, "-f", "{{.ImportPath}} {{join .Imports \" \"}}", "./...")) {
 		name, imports, _ := strings.Cut(strings.TrimSpace(line), " ")
 		_, name, _ = strings.Cut(name, "/quorum/")
-		if slices.Contains([]string{"wire", "client", "server", "server/internal/access"}, name) {
+		if slices.Contains(border, name) {
 			continue
 		}
 		if slices.Contains(strings.Fields(imports), "github.com/twmb/franz-go/pkg/kmsg") {
