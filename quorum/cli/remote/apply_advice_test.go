@@ -21,6 +21,7 @@ func TestApplyAdvisesPruneOnlyIfThatShrinksThePrefix(t *testing.T) {
 		for i := range keyfiles.MaxFiles + 1 {
 			fmt.Fprintf(&keys, "f/old/%0200d/%0210d\t\n", 0, i)
 		}
+		keys.WriteString("f/a\t0\n") // without a file in common, --prune would first doubt the prefix
 		printed(t, q, keys.String(), "append")
 		apply := []string{"apply", directory(t, "a=1"), "--prefix=f/"}
 
