@@ -79,11 +79,13 @@ const exceededQuota = "exceeded quota: tight, requested: pods=1, used: pods=3, l
 func refusing(name, says string) (*Runner, *[]string) {
 	var done []string
 	return &Runner{Now: time.Now, Client: interceptor.NewClient(nil, interceptor.Funcs{
-		Create: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.CreateOption) error {
+		Create: func(_ context.Context, _ client.WithWatch, obj client.Object, options ...client.CreateOption) error {
 			if obj.GetName() == name && says != "" {
 				return apierrors.NewForbidden(corev1.Resource("pods"), name, errors.New(says))
 			}
-			done = append(done, obj.GetName())
+			if !isDryRun(options) {
+				done = append(done, obj.GetName())
+			}
 			return nil
 		},
 		Delete: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.DeleteOption) error {
@@ -91,4 +93,8 @@ func refusing(name, says string) (*Runner, *[]string) {
 			return nil
 		},
 	})}, &done
+}
+
+func isDryRun(options []client.CreateOption) bool {
+	return len(new(client.CreateOptions).ApplyOptions(options).DryRun) > 0
 }
