@@ -21,6 +21,7 @@ type timeline struct {
 	old          map[string]*corev1.Pod
 	replacements []*replacement       // in the order of removal
 	elected      map[string]time.Time // when the status first named a Pod as the leader
+	leader       string               // at the previous poll, because a handoff can end before the next
 }
 
 type replacement struct {
@@ -40,11 +41,14 @@ func (s *suite) recordTimeline(ctx context.Context, step func(context.Context) (
 	line := &timeline{old: old, elected: map[string]time.Time{}}
 	poll := func() {
 		var mq v1alpha1.MetadataQuorum
-		pods, err := s.Members(ctx)
-		if err == nil && s.Kube.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: s.Name}, &mq) == nil {
+		if s.Kube.Get(ctx, client.ObjectKey{Namespace: s.Namespace, Name: s.Name}, &mq) != nil {
+			return
+		}
+		if pods, err := s.Members(ctx); err == nil { // after the status, so that no handoff shows before its cause
 			line.observe(time.Now(), pods, mq.Status.Leader)
 		}
 	}
+	poll()
 	stop := every(250*time.Millisecond, poll)
 	result, err := step(ctx)
 	stop()
@@ -71,7 +75,7 @@ func (l *timeline) observe(now time.Time, pods map[string]*corev1.Pod, leader *v
 		}
 		r := l.of(name)
 		if r == nil {
-			r = &replacement{pod: name, pool: old.Labels[v1alpha1.LabelPool], led: leader != nil && leader.Pod == name, removed: now}
+			r = &replacement{pod: name, pool: old.Labels[v1alpha1.LabelPool], led: l.leader == name, removed: now}
 			l.replacements = append(l.replacements, r)
 		}
 		if pod != nil && pod.Status.PodIP != "" && r.addressed.IsZero() {
@@ -80,6 +84,9 @@ func (l *timeline) observe(now time.Time, pods map[string]*corev1.Pod, leader *v
 		if pod != nil && scenario.PodReady(pod) && r.ready.IsZero() {
 			r.ready = now
 		}
+	}
+	if leader != nil {
+		l.leader = leader.Pod
 	}
 }
 
