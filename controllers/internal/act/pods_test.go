@@ -26,7 +26,6 @@ func voterWithFallback(t *testing.T) (*scope, plan.Step) {
 	s := scopeWithRevision(t)
 	wanted := s.Revisions[0].Name
 	older := s.Stored(wanted)
-	older.Voter.Spec.Containers[0].Resources = corev1.ResourceRequirements{}
 	older.Image = "older:1" // names the revision
 	s.Revisions = append(s.Revisions, *resources.Revision(s.Quorum, older, 0))
 
