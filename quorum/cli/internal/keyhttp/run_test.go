@@ -45,6 +45,9 @@ func TestItListensOnlyOnceTheKeysAreLoaded(t *testing.T) {
 		p.expectMetrics("quorum_serve_ready 0", "quorum_serve_last_contact_age_seconds 90")
 		launch(t, q, 8501, Options{}).stop()
 
+		// The Table looks for a member's copy at 91 s and at 94 s. If the member started just before that, the Table could
+		// load its copy during a pause between two attempts at the leader, and the process would rightly warn of that.
+		time.Sleep(1500 * time.Millisecond)
 		q.Members[0].Start()
 		p.awaitReady()
 		p.put("app/a=secret")
