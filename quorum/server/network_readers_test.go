@@ -214,7 +214,13 @@ func TestObserversThatJoinAtOnceShareTheLink(t *testing.T) {
 
 func TestWaitingObserversKeepTheirReaders(t *testing.T) {
 	need.Long(t)
-	for name, handoff := range map[string]bool{"one leader": false, "after a handoff": true} {
+	for name, test := range map[string]struct{ handoff, haveRecord bool }{
+		"one leader":                     {haveRecord: true},
+		"after a handoff":                {handoff: true},
+		"after a handoff, with a record": {handoff: true, haveRecord: true},
+	} {
+		// A Table that has a record must verify its position in the new epoch. It asks the leader if its observer cannot tell in time.
+		mayAskLeader := test.handoff && test.haveRecord
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const observers, readers = 20, 40
@@ -230,16 +236,23 @@ func TestWaitingObserversKeepTheirReaders(t *testing.T) {
 					return n
 				}
 				c.await("the tables to read at observers", func() bool { return atVoters() == 0 })
+				// The leader stops counting a Table at the redirect, but serves it until it has connected to its observer. A Table
+				// that got a write from the leader would be ahead of that observer, and would have to leave it after a handoff.
+				time.Sleep(3 * time.Second)
+				if test.haveRecord {
+					c.write("app/zero", 100)
+					c.await("the tables to have a record", func() bool { return allGot(tables, "app/zero") })
+				}
 				c.write("app/one", largeSize)
 				c.write("app/two", largeSize)
-				if handoff {
+				if test.handoff {
 					c.stop(c.lead)
 					c.start(c.lead)
 					time.Sleep(time.Second)
 					c.reset()
 				}
 				for began := time.Now(); !allGot(tables, "app/two"); time.Sleep(250 * time.Millisecond) {
-					if n := atVoters(); n > 0 || time.Since(began) > time.Minute {
+					if n := atVoters(); (n > 0 && !mayAskLeader) || time.Since(began) > time.Minute {
 						t.Fatalf("after %v, %d tables read at voters", time.Since(began), n)
 					}
 					for _, m := range c.members[3:] {
@@ -249,6 +262,10 @@ func TestWaitingObserversKeepTheirReaders(t *testing.T) {
 					}
 				}
 				c.expect(2 * (2 + observers) * largeSize)
+				if mayAskLeader {
+					time.Sleep(30 * time.Second) // a Table that has left a member accepts no redirect for that long
+					c.await("the tables to be back at observers", func() bool { return atVoters() == 0 })
+				}
 			})
 		})
 	}
