@@ -215,7 +215,8 @@ func TestObserversThatJoinAtOnceShareTheLink(t *testing.T) {
 func TestWaitingObserversKeepTheirReaders(t *testing.T) {
 	need.Long(t)
 	for name, test := range map[string]struct{ handoff, haveRecord bool }{
-		"one leader":                     {haveRecord: true},
+		"one leader":                     {},
+		"one leader, with a record":      {haveRecord: true},
 		"after a handoff":                {handoff: true},
 		"after a handoff, with a record": {handoff: true, haveRecord: true},
 	} {
