@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -92,18 +93,25 @@ func (a *audit) startApplication(l library, env program) {
 	words := slices.Concat(env, l.run, []string{strings.Join(a.servers, ","), clusterMetadata.name, "audit"})
 	cmd := exec.CommandContext(a.t.Context(), words[0], words[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	output, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	a.check(err)
-	cmd.Stderr = cmd.Stdout
+	stderr, err := cmd.StderrPipe() // in a shared pipe, a library's log can land inside a reported key
+	a.check(err)
 	app.commands, err = cmd.StdinPipe()
 	a.check(err)
 	a.check(cmd.Start())
 
-	a.background.Go(func() {
-		lines := bufio.NewReader(output)
+	read := func(pipe io.Reader) {
+		lines := bufio.NewReader(pipe)
 		for line, err := lines.ReadString('\n'); err == nil; line, err = lines.ReadString('\n') {
 			a.parse(app, strings.TrimSpace(line))
 		}
+	}
+	a.background.Go(func() {
+		var readers sync.WaitGroup
+		readers.Go(func() { read(stdout) })
+		readers.Go(func() { read(stderr) })
+		readers.Wait() // cmd.Wait closes the pipes
 		a.parse(app, fmt.Sprint("the process has exited: ", cmd.Wait()))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/exec"
@@ -185,14 +186,16 @@ func (c *clients) startLibrary(ctx context.Context, l library, shift float64, en
 	if err != nil {
 		return err
 	}
-	command.Stderr = command.Stdout
+	stderr, err := command.StderrPipe() // in a shared pipe, a library's log can land inside a reported key
+	if err != nil {
+		return err
+	}
 	if err := command.Start(); err != nil {
 		return err
 	}
 
-	var reading sync.WaitGroup
-	reading.Go(func() {
-		lines := bufio.NewReader(stdout)
+	read := func(pipe io.Reader) {
+		lines := bufio.NewReader(pipe)
 		for line, err := lines.ReadString('\n'); err == nil; line, err = lines.ReadString('\n') {
 			id, event, _ := strings.Cut(strings.TrimSpace(line), " ")
 			if s := streams[id]; s == nil {
@@ -201,6 +204,13 @@ func (c *clients) startLibrary(ctx context.Context, l library, shift float64, en
 				logger.Printf("%s (%s): %.400s", s, id, remark)
 			}
 		}
+	}
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		var readers sync.WaitGroup
+		readers.Go(func() { read(stdout) })
+		readers.Go(func() { read(stderr) })
+		readers.Wait() // command.Wait closes the pipes
 		logger.Printf("%s has exited: %v", l.name, command.Wait())
 	})
 	c.t.Cleanup(reading.Wait)
