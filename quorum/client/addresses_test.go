@@ -42,6 +42,9 @@ func TestAnUnreachableAddressIsCalledAdvertisedUnlessTheCallerGaveIt(t *testing.
 		advertised := q.Addresses(config.Client)[0]
 		c := &client.Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if address != published {
+				// The Table may dial the observer just before the session has pooled its first connection. It then gets that
+				// connection, unless the dial fails in no time.
+				time.Sleep(time.Millisecond)
 				return nil, errors.New("no route to host")
 			}
 			return q.Net.Dial(ctx, network, q.Members[1].Address(config.Client))
